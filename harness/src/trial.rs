@@ -99,17 +99,11 @@ impl Trial {
     /// # Errors
     /// If there is no such protocol or workload.
     pub fn run(&self) -> Result<TrialResult, HarnessError> {
-        let result = catalog::visit(self.protocol, TrialVisitor(self));
-        result.unwrap_or_else(|| {
-            Err(HarnessError::new(format!("run {}", self.protocol), "there is no such protocol"))
-        })
-    }
-
-    fn run_as<P: Protocol>(&self) -> Result<TrialResult, HarnessError> {
         let rng = Rng::new(self.seed);
-        let options = Options { bug: self.bug, compaction: self.compaction, ..Options::default() };
-        let cluster = Simulation::<P>::new(self.nodes, self.spares, options, &rng.split("cluster"));
-        let mut cluster = if self.retry { cluster.retrying() } else { cluster };
+        let mut cluster = catalog::visit(self.protocol, TrialVisitor(self, rng.split("cluster")))
+            .ok_or_else(|| {
+                HarnessError::new(format!("run {}", self.protocol), "there is no such protocol")
+            })?;
         let settings = Settings { rate: Some(self.rate), time_limit: self.time, ..Settings::default() };
         let mut workload = workloads::lookup(self.workload)
             .and_then(|entry| entry.workload(&settings, self.level(), rng.split("workload")))
@@ -129,7 +123,7 @@ impl Trial {
         let mut on_progress = |_: history::Time, _: &crate::tally::Tally| {};
         cluster.start()?;
         let run = Run::new(
-            &mut cluster,
+            cluster.as_mut(),
             &mut workload,
             plan.clone(),
             config,
@@ -164,13 +158,27 @@ impl Trial {
     }
 }
 
-/// Runs a trial of the protocol that the catalogue passes to it.
-struct TrialVisitor<'a>(&'a Trial);
+/// A simulation of any protocol.
+trait SimulatedCluster: Cluster {
+    fn messages_sent(&self) -> u64;
+}
+
+impl<P: Protocol> SimulatedCluster for Simulation<P> {
+    fn messages_sent(&self) -> u64 {
+        Simulation::messages_sent(self)
+    }
+}
+
+/// Creates the cluster of a trial, with the protocol that the catalogue passes to it.
+struct TrialVisitor<'a>(&'a Trial, Rng);
 
 impl Visitor for TrialVisitor<'_> {
-    type Out = Result<TrialResult, HarnessError>;
+    type Out = Box<dyn SimulatedCluster>;
 
-    fn visit<P: Protocol>(self) -> Result<TrialResult, HarnessError> {
-        self.0.run_as::<P>()
+    fn visit<P: Protocol>(self) -> Self::Out {
+        let TrialVisitor(trial, rng) = self;
+        let options = Options { bug: trial.bug, compaction: trial.compaction, ..Options::default() };
+        let cluster = Simulation::<P>::new(trial.nodes, trial.spares, options, &rng);
+        Box::new(if trial.retry { cluster.retrying() } else { cluster })
     }
 }

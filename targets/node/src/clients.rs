@@ -1,5 +1,6 @@
 //! Connections from clients.
 
+use crate::any_protocol::Step;
 use crate::event::{Event, EventSender};
 use crate::outbox::ReplyTo;
 use crate::{frames, listeners};
@@ -11,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
 /// Accepts connections from clients and puts their requests into `inbox`, the event queue of the node; never returns.
-pub async fn accept<M: Send + 'static>(listener: TcpListener, inbox: EventSender<M>) {
+pub async fn accept(listener: TcpListener, inbox: EventSender) {
     loop {
         let (stream, address) = listeners::accept(&listener).await;
         let inbox = inbox.clone();
@@ -24,7 +25,7 @@ pub async fn accept<M: Send + 'static>(listener: TcpListener, inbox: EventSender
 }
 
 /// Reads requests from a client until it disconnects or the node stops.
-async fn serve<M>(stream: TcpStream, inbox: EventSender<M>) -> io::Result<()> {
+async fn serve(stream: TcpStream, inbox: EventSender) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let (from_client, to_client) = stream.into_split();
     let (connection, responses) = mpsc::unbounded_channel();
@@ -32,7 +33,7 @@ async fn serve<M>(stream: TcpStream, inbox: EventSender<M>) -> io::Result<()> {
     let mut from_client = BufReader::new(from_client);
     while let Some(Request { id, call_id, call }) = frames::read(&mut from_client).await? {
         let reply_to = ReplyTo { connection: connection.clone(), id };
-        if inbox.send(Event::Request { reply_to, call_id, call }).await.is_err() {
+        if inbox.send(Event::Step(Step::Request(reply_to, call_id, call))).await.is_err() {
             break;
         }
     }

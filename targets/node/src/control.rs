@@ -1,5 +1,6 @@
 //! The control address: each connection receives a status report and may then request membership changes.
 
+use crate::any_protocol::Step;
 use crate::event::{Event, EventSender};
 use crate::frames;
 use crate::lease::Lease;
@@ -13,7 +14,7 @@ use tokio::sync::oneshot;
 
 /// Accepts control connections, by which the harness requests status reports and membership changes; never returns. The
 /// requests are put into `inbox`, the event queue of the node. Each new connection renews `lease`.
-pub async fn accept<M: Send + 'static>(listener: TcpListener, inbox: EventSender<M>, lease: Lease) {
+pub async fn accept(listener: TcpListener, inbox: EventSender, lease: Lease) {
     loop {
         let (stream, _) = listeners::accept(&listener).await;
         lease.renew();
@@ -26,7 +27,7 @@ pub async fn accept<M: Send + 'static>(listener: TcpListener, inbox: EventSender
     }
 }
 
-async fn serve<M>(mut stream: TcpStream, inbox: EventSender<M>) -> io::Result<()> {
+async fn serve(mut stream: TcpStream, inbox: EventSender) -> io::Result<()> {
     let stopping = |_| io::Error::other("the node is stopping");
     loop {
         let (answer, report) = oneshot::channel();
@@ -37,6 +38,6 @@ async fn serve<M>(mut stream: TcpStream, inbox: EventSender<M>) -> io::Result<()
         stream.write_all(&frame).await?;
         let Some(change) = frames::read::<MembershipChange>(&mut stream).await? else { return Ok(()) };
         tracing::info!("requested membership change: {change}");
-        inbox.send(Event::Change(change)).await.map_err(stopping)?;
+        inbox.send(Event::Step(Step::Change(change))).await.map_err(stopping)?;
     }
 }

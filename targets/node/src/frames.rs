@@ -10,6 +10,17 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 /// # Errors
 /// If the connection fails or the data cannot be decoded.
 pub async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<T>> {
+    read_with(stream, wire::decode).await
+}
+
+/// Reads the next message like [`read`], and decodes it with this function.
+///
+/// # Errors
+/// If the connection fails or the data cannot be decoded.
+pub async fn read_with<T>(
+    stream: &mut (impl AsyncRead + Unpin),
+    decode: fn(&[u8]) -> Result<T, String>,
+) -> io::Result<Option<T>> {
     let length = match stream.read_u32().await {
         Ok(length) => length as usize,
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
@@ -20,7 +31,7 @@ pub async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) ->
     }
     let mut payload = vec![0; length];
     stream.read_exact(&mut payload).await?;
-    wire::decode(&payload).map(Some).map_err(invalid_data)
+    decode(&payload).map(Some).map_err(invalid_data)
 }
 
 fn invalid_data(why: String) -> io::Error {

@@ -6,6 +6,7 @@
 //! One task owns the core. It waits for events in one function and applies them in another, which never blocks. The
 //! disk has its own thread, so that the core continues to receive messages during a sync.
 
+mod any_protocol;
 mod args;
 mod clients;
 mod control;
@@ -33,6 +34,7 @@ pub use message_log::WallClock;
 pub use parent::exit_with_parent;
 pub use wal::WalError;
 
+use any_protocol::AnyProtocol;
 use protocols::Protocol;
 use protocols::catalog::{self, PROTOCOLS, Visitor};
 
@@ -48,21 +50,22 @@ pub fn run(args: NodeArgs, clock: WallClock) -> Result<(), NodeError> {
     parent::exit_with_parent(args.parent)?;
     end_on_panic();
     log_to_stderr();
-    catalog::visit(&args.protocol, NodeRunner(&args, clock)).unwrap_or_else(|| {
+    let protocol = catalog::visit(&args.protocol, EraseType).ok_or_else(|| {
         let names: Vec<&str> = PROTOCOLS.iter().map(|entry| entry.name).collect();
         let (other, names) = (&args.protocol, names.join(", "));
-        Err(NodeError::Usage(format!("there is no protocol {other:?}; available: {names}")))
-    })
+        NodeError::Usage(format!("there is no protocol {other:?}; available: {names}"))
+    })?;
+    node::run(protocol, &args, clock)
 }
 
-/// Runs a node with the protocol that is selected by its name.
-struct NodeRunner<'a>(&'a NodeArgs, WallClock);
+/// Returns the protocol that is selected by its name.
+struct EraseType;
 
-impl Visitor for NodeRunner<'_> {
-    type Out = Result<(), NodeError>;
+impl Visitor for EraseType {
+    type Out = AnyProtocol;
 
-    fn visit<P: Protocol>(self) -> Result<(), NodeError> {
-        node::run::<P>(self.0, self.1)
+    fn visit<P: Protocol>(self) -> AnyProtocol {
+        AnyProtocol::of::<P>()
     }
 }
 

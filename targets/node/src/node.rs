@@ -1,6 +1,6 @@
 //! The main loop of a node: recovery, service and shutdown.
 
-use crate::driver::Driver;
+use crate::any_protocol::{AnyDriver, AnyProtocol, Boot, Step};
 use crate::event::Event;
 use crate::lease::Lease;
 use crate::listeners::Listeners;
@@ -11,7 +11,7 @@ use crate::wal::{Wal, WalError};
 use crate::{NodeArgs, NodeError, clients, control, peers};
 use history::{Rng, Time};
 use protocols::rpc::StatusReport;
-use protocols::{Bug, Input, Protocol, Role, Status, wire};
+use protocols::{Bug, Role, Status};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -25,18 +25,20 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// The maximum number of events that are applied before their effects are performed: the size of a group commit.
 const BATCH: usize = 256;
+/// The name of the write-ahead log in the data directory.
+const WAL_FILE: &str = "wal";
 
-/// Runs a node with the protocol `P` until it has stopped after SIGTERM, or fails. `clock` returns the time since 1970 in
+/// Runs a node with this protocol until it has stopped after SIGTERM, or fails. `clock` returns the time since 1970 in
 /// nanoseconds for the log of messages.
 ///
 /// # Errors
 /// If the arguments are invalid, the write-ahead log is damaged, or the disk or the network fails.
-pub fn run<P: Protocol>(args: &NodeArgs, clock: WallClock) -> Result<(), NodeError> {
+pub fn run(protocol: AnyProtocol, args: &NodeArgs, clock: WallClock) -> Result<(), NodeError> {
     // A single thread is enough: there is one core, and a test usually runs five nodes on one machine.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(NodeError::system("start the asynchronous runtime of this program"))?;
     runtime.block_on(async {
-        let mut node = Node::<P>::start(args, clock).await?;
+        let mut node = Node::start(protocol, args, clock).await?;
         let result = node.serve().await;
         node.flush().await;
         result
@@ -44,11 +46,11 @@ pub fn run<P: Protocol>(args: &NodeArgs, clock: WallClock) -> Result<(), NodeErr
 }
 
 /// A running node.
-struct Node<P: Protocol> {
+struct Node {
     clock: Instant,
-    driver: Driver<P>,
+    driver: Box<dyn AnyDriver>,
     senders: JoinSet<()>,
-    events: mpsc::Receiver<Event<P::Message>>,
+    events: mpsc::Receiver<Event>,
     results: WriteResults,
     terminate: Signal,
     /// The status that was logged last.
@@ -72,21 +74,21 @@ enum WakeReason {
     Durable(Result<(), WalError>),
     /// The process has received SIGTERM.
     Stop,
-    /// The time has come that the protocol core set ([`Protocol::alarm`]), or the time limit for a graceful stop has expired.
+    /// The time has come that the protocol core set ([`AnyDriver::alarm`]), or the time limit for a graceful stop has expired.
     Alarm,
 }
 
-impl<P: Protocol> Node<P> {
+impl Node {
     /// Recovers the node's state from its log, then starts to listen.
-    async fn start(args: &NodeArgs, wall_clock: WallClock) -> Result<Node<P>, NodeError> {
+    async fn start(protocol: AnyProtocol, args: &NodeArgs, wall_clock: WallClock) -> Result<Node, NodeError> {
         let (nodes, options, clock) = (args.nodes()?, args.options()?, Instant::now());
         let terminate = signal(SignalKind::terminate());
         let terminate = terminate.map_err(NodeError::system("listen for SIGTERM"))?;
-        let (wal, records) = recover::<P>(args, options.bug)?;
+        let (wal, records) = recover(args, options.bug)?;
         let wal = if options.bug == Some(Bug::NoSync) { wal.without_syncs() } else { wal };
         // A restarted node must not repeat the random choices that preceded its crash.
         let rng = Rng::new(args.seed).split(&format!("boot with {} records", records.len()));
-        let core = P::boot(args.id, &args.initial_members()?, records, options, Time::ZERO, rng);
+        let founders = args.initial_members()?;
 
         let (log_writer, results) = log_writer::spawn(wal)?;
         let mut senders = JoinSet::new();
@@ -98,12 +100,15 @@ impl<P: Protocol> Node<P> {
         }
         let mut outbox = Outbox::new(args.id, queues);
         outbox.log = args.messages.as_deref().map(|path| MessageLog::open(path, wall_clock)).transpose()?;
-        let driver = Driver::new(core, args.id, outbox, log_writer);
+        let boot = Boot { me: args.id, founders, records, options, rng, outbox, log_writer };
+        let incompatible =
+            |(index, why)| WalError::Incompatible { path: args.data.join(WAL_FILE), index, why };
+        let driver = (protocol.boot)(boot).map_err(incompatible)?;
 
         let (inbox, events) = mpsc::channel(4096);
         let listeners = Listeners::open(args.listen, args.ports).await?;
         listeners.announce(&args.ready)?;
-        tokio::spawn(peers::accept(listeners.peers, nodes, inbox.clone()));
+        tokio::spawn(peers::accept(listeners.peers, protocol.decode, nodes, inbox.clone()));
         tokio::spawn(clients::accept(listeners.clients, inbox.clone()));
         let lease = Lease::begin(args.lease_ms.map(Duration::from_millis))?;
         tokio::spawn(control::accept(listeners.control, inbox, lease));
@@ -127,13 +132,13 @@ impl<P: Protocol> Node<P> {
     }
 
     fn has_stopped(&self, stop_by: Option<Instant>) -> bool {
-        let stopped = || self.driver.core().status().stopped && self.driver.is_idle();
+        let stopped = || self.driver.status().stopped && self.driver.is_idle();
         stop_by.is_some_and(|limit| Instant::now() >= limit || stopped())
     }
 
     /// Waits for the next events. This is the only function of the main loop that blocks.
-    async fn wait(&mut self, batch: &mut Vec<Event<P::Message>>, stop_by: Option<Instant>) -> WakeReason {
-        let alarm = self.driver.core().alarm().map(|at| self.clock + Duration::from_nanos(at.0));
+    async fn wait(&mut self, batch: &mut Vec<Event>, stop_by: Option<Instant>) -> WakeReason {
+        let alarm = self.driver.alarm().map(|at| self.clock + Duration::from_nanos(at.0));
         // The alarm is checked first: a flood of messages must not delay it.
         if alarm.is_some_and(|alarm| alarm <= Instant::now()) {
             tokio::task::yield_now().await;
@@ -154,30 +159,28 @@ impl<P: Protocol> Node<P> {
     }
 
     /// Applies events to the core and performs the effects, without blocking.
-    fn apply(&mut self, woken: WakeReason, batch: &mut Vec<Event<P::Message>>) -> Result<(), NodeError> {
+    fn apply(&mut self, woken: WakeReason, batch: &mut Vec<Event>) -> Result<(), NodeError> {
         let now = Time(u64::try_from(self.clock.elapsed().as_nanos()).unwrap_or(u64::MAX));
         match woken {
             WakeReason::Events => batch.drain(..).for_each(|event| self.handle(now, event)),
             WakeReason::Durable(result) => {
                 result?;
-                self.driver.complete_write(now);
+                self.driver.step(now, Step::CompleteWrite);
             }
-            WakeReason::Stop => self.driver.handle(now, Input::Stop),
-            WakeReason::Alarm => self.driver.handle(now, Input::Wake),
+            WakeReason::Stop => self.driver.step(now, Step::Stop),
+            WakeReason::Alarm => self.driver.step(now, Step::Wake),
         }
-        self.driver.perform(now);
+        self.driver.step(now, Step::Perform);
         self.log_status();
         Ok(())
     }
 
-    fn handle(&mut self, now: Time, event: Event<P::Message>) {
+    fn handle(&mut self, now: Time, event: Event) {
         match event {
-            Event::Message { from, sent, message } => self.driver.receive(now, from, sent, message),
-            Event::Request { reply_to, call_id, call } => self.driver.request(now, reply_to, call_id, call),
-            Event::Change(change) => self.driver.handle(now, Input::Change(change)),
+            Event::Step(step) => self.driver.step(now, step),
             Event::ReportStatus(answer) => {
-                let core = self.driver.core();
-                let (Status { role, term, leader, committed, .. }, members) = (core.status(), core.members());
+                let Status { role, term, leader, committed, .. } = self.driver.status();
+                let members = self.driver.members();
                 let (leads, wall_ns, monotonic_ns) = (role == Role::Leader, wall_clock(), now.0);
                 let report = StatusReport { leads, term, leader, committed, members, wall_ns, monotonic_ns };
                 let _hung_up = answer.send(report);
@@ -186,7 +189,7 @@ impl<P: Protocol> Node<P> {
     }
 
     fn log_status(&mut self) {
-        let Status { role, term, leader, committed, .. } = self.driver.core().status();
+        let Status { role, term, leader, committed, .. } = self.driver.status();
         let before = self
             .logged_status
             .map(|logged_status| (logged_status.role, logged_status.term, logged_status.leader));
@@ -194,7 +197,7 @@ impl<P: Protocol> Node<P> {
             let leader = leader.map_or_else(|| "an unknown node".to_owned(), |leader| leader.to_string());
             tracing::info!("{role:?} in term {term}; leader: {leader}; committed up to {committed}");
         }
-        self.logged_status = Some(self.driver.core().status());
+        self.logged_status = Some(self.driver.status());
     }
 
     /// Waits until the last messages are sent.
@@ -208,10 +211,10 @@ impl<P: Protocol> Node<P> {
 }
 
 /// Opens the write-ahead log, and returns it with the records that it contains.
-fn recover<P: Protocol>(args: &NodeArgs, bug: Option<Bug>) -> Result<(Wal, Vec<P::Record>), NodeError> {
+fn recover(args: &NodeArgs, bug: Option<Bug>) -> Result<(Wal, Vec<Vec<u8>>), NodeError> {
     let doing = format!("use the data directory {}", args.data.display());
     std::fs::create_dir_all(&args.data).map_err(NodeError::system(doing))?;
-    let path = args.data.join("wal");
+    let path = args.data.join(WAL_FILE);
     let open = if bug == Some(Bug::RotTakenForTorn) { Wal::open_truncating } else { Wal::open };
     let (wal, recovered) = open(&path)?;
     if recovered.cut > 0 {
@@ -222,10 +225,5 @@ fn recover<P: Protocol>(args: &NodeArgs, bug: Option<Bug>) -> Result<(Wal, Vec<P
         );
     }
     tracing::info!("recovered {} records from {}", recovered.records.len(), path.display());
-    let decode = |(index, bytes): (usize, &Vec<u8>)| {
-        wire::decode(bytes).map_err(|why| WalError::Incompatible { path: path.clone(), index, why })
-    };
-    let records: Result<Vec<P::Record>, WalError> =
-        recovered.records.iter().enumerate().map(decode).collect();
-    Ok((wal, records?))
+    Ok((wal, recovered.records))
 }

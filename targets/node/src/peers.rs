@@ -1,11 +1,10 @@
 //! Connections between nodes. Each is used in one direction: the node that connects sends.
 
+use crate::any_protocol::{Decoder, Step};
 use crate::event::{Event, EventSender};
 use crate::{Peer, frames, listeners};
 use history::NodeId;
 use nix::sys::socket::{setsockopt, sockopt};
-use protocols::rpc::Envelope;
-use serde::de::DeserializeOwned;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -92,16 +91,12 @@ async fn send(stream: TcpStream, queue: &mut mpsc::Receiver<Vec<u8>>) -> io::Res
 
 /// Accepts connections from `nodes`, the nodes of the cluster, and puts their messages into `inbox`, the event queue of this
 /// node; never returns.
-pub async fn accept<M: DeserializeOwned + Send + 'static>(
-    listener: TcpListener,
-    nodes: Vec<NodeId>,
-    inbox: EventSender<M>,
-) {
+pub async fn accept(listener: TcpListener, decode: Decoder, nodes: Vec<NodeId>, inbox: EventSender) {
     loop {
         let (stream, address) = listeners::accept(&listener).await;
         let (nodes, inbox) = (nodes.clone(), inbox.clone());
         tokio::spawn(async move {
-            if let Err(error) = read_messages(stream, &nodes, inbox).await {
+            if let Err(error) = read_messages(stream, decode, &nodes, inbox).await {
                 tracing::info!("closed the connection of the peer at {address}: {error}");
             }
         });
@@ -109,19 +104,21 @@ pub async fn accept<M: DeserializeOwned + Send + 'static>(
 }
 
 /// Reads the messages of one peer until it closes the connection or this node stops.
-async fn read_messages<M: DeserializeOwned>(
+async fn read_messages(
     stream: TcpStream,
+    decode: Decoder,
     nodes: &[NodeId],
-    inbox: EventSender<M>,
+    inbox: EventSender,
 ) -> io::Result<()> {
     let mut stream = BufReader::with_capacity(64 << 10, stream);
-    while let Some(Envelope { from, sent, message }) = frames::read(&mut stream).await? {
+    while let Some(envelope) = frames::read_with(&mut stream, decode).await? {
+        let from = envelope.from;
         if !nodes.contains(&from) {
             return Err(io::Error::other(format!(
                 "it claims to be {from}, which is not a node of this cluster"
             )));
         }
-        if inbox.send(Event::Message { from, sent, message }).await.is_err() {
+        if inbox.send(Event::Step(Step::Receive(envelope))).await.is_err() {
             break;
         }
     }

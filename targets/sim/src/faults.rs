@@ -78,14 +78,7 @@ impl<P: Protocol> Simulation<P> {
         otherwise: &str,
         mut act: impl FnMut(&mut Self, NodeId) -> Option<String>,
     ) -> Injection {
-        let (mut done, mut left) = (Vec::new(), Vec::new());
-        for node in nodes {
-            match act(self, *node) {
-                Some(seen) => done.push(format!("{node}: {seen}")),
-                None => left.push(format!("{node} {otherwise}")),
-            }
-        }
-        if done.is_empty() { skipped(left) } else { installed(done.join(", ")) }
+        inject_into_each(nodes, otherwise, &mut |node| act(self, node))
     }
 
     /// Kills the process of a node. Returns the evidence; `None` if the node is down already.
@@ -191,6 +184,22 @@ impl<P: Protocol> Simulation<P> {
         self.machine(node).wake = None;
         self.schedule_wake(node);
     }
+}
+
+/// The part of [`Simulation::inject_into_each`] that is the same for all protocols and faults, so that it is compiled once.
+fn inject_into_each(
+    nodes: &[NodeId],
+    otherwise: &str,
+    act: &mut dyn FnMut(NodeId) -> Option<String>,
+) -> Injection {
+    let (mut done, mut left) = (Vec::new(), Vec::new());
+    for node in nodes {
+        match act(*node) {
+            Some(seen) => done.push(format!("{node}: {seen}")),
+            None => left.push(format!("{node} {otherwise}")),
+        }
+    }
+    if done.is_empty() { skipped(left) } else { installed(done.join(", ")) }
 }
 
 /// Returns the current name of a kind of message. A fault in a saved plan may use the name of version 0.1.
