@@ -1,14 +1,14 @@
 //! Recorded histories with known verdicts: each check must return what the manifest says.
 //!
 //! The histories in `tests/histories` are always checked. The corpus, which contains published histories of Jepsen,
-//! Knossos, Porcupine, Elle, PolySI and others, is not part of the repository. It is looked for in `TRIBUNAL_CORPUS`,
-//! then in `../shared/corpus` beside the workspace. Without it, its tests are skipped and report that by name.
+//! Knossos, Porcupine, Elle, PolySI and others, is not part of the repository. `corpus.tsv` lists its files, and
+//! `scripts/corpus` downloads them.
 
 use history::formats::{self, Format, Options};
 use history::{Call, Event, Key, Mop, MopResult, Outcome, Reply, Rng, Sequence, TimedEvent, Value, jsonl};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tribunal_checkers::{self as checkers, Budget, Verdict, catalog};
@@ -45,28 +45,24 @@ struct Row {
 
 /// Returns the histories in `tests/histories`.
 fn own_rows() -> Vec<Row> {
-    let rows = rows(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories"));
+    let rows = rows(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories"),
+        include_str!("histories/MANIFEST.tsv"),
+    );
     assert_eq!(rows.len(), OWN_HISTORIES);
     rows
 }
 
-/// Returns the histories of the corpus. If there is no corpus, reports that `test` is skipped and returns `None`.
-fn corpus_rows(test: &str) -> Option<Vec<Row>> {
-    let path = std::env::var_os("TRIBUNAL_CORPUS").map(PathBuf::from);
-    let path = path.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/corpus"));
-    if !path.join("MANIFEST.tsv").is_file() {
-        // Unlike `eprintln!`, this is shown although the test passes.
-        let place = path.display();
-        let _ = writeln!(io::stderr(), "SKIPPED {test}: no corpus in {place} (set TRIBUNAL_CORPUS)");
-        return None;
-    }
-    let rows = rows(&path);
+/// Returns the histories of the corpus.
+fn corpus_rows() -> Vec<Row> {
+    let folder = std::env::var_os("TRIBUNAL_CORPUS").map(PathBuf::from).filter(|folder| folder.is_dir());
+    let folder = folder.expect("TRIBUNAL_CORPUS names the folder that scripts/corpus has filled");
+    let rows = rows(&folder, include_str!("corpus.tsv"));
     assert!(rows.len() > 100, "only {} rows", rows.len());
-    Some(rows)
+    rows
 }
 
-fn rows(folder: &Path) -> Vec<Row> {
-    let manifest = fs::read_to_string(folder.join("MANIFEST.tsv")).expect("the folder has a manifest");
+fn rows(folder: &Path, manifest: &str) -> Vec<Row> {
     let row = |line: &str| {
         let fields: Vec<&str> = line.split('\t').collect();
         let [name, _, model, expected] = fields[..4] else { unreachable!() };
@@ -153,8 +149,9 @@ fn histories_of_the_repository_have_the_expected_verdicts() {
 }
 
 #[test]
+#[ignore = "real: needs the corpus of published histories"]
 fn histories_of_the_corpus_have_the_expected_verdicts() {
-    let Some(rows) = corpus_rows("histories_of_the_corpus_have_the_expected_verdicts") else { return };
+    let rows = corpus_rows();
     check(&rows).iter().for_each(|(what, count)| println!("{count:5}  {what}"));
 }
 
@@ -226,8 +223,9 @@ fn access(entries: &[TimedEvent], at: usize) -> Access {
 /// Proves the cycles of `WRITE_SKEW` without a checker: each transaction read the initial value of a register that
 /// the next one wrote, or wrote a value that the next one read. So none of them can have been the first.
 #[test]
+#[ignore = "real: needs the corpus of published histories"]
 fn histories_with_write_skew_contain_the_cycles_listed() {
-    let Some(rows) = corpus_rows("histories_with_write_skew_contain_the_cycles_listed") else { return };
+    let rows = corpus_rows();
     let mut proven = 0;
     for row in rows {
         let Some((_, events)) = WRITE_SKEW.iter().find(|(name, _)| *name == row.name) else { continue };
@@ -259,11 +257,20 @@ fn read(format: Format, source: impl BufRead) -> (usize, String) {
 
 #[test]
 fn readers_accept_damaged_files_without_panic_and_in_chunks_of_any_size() {
-    let corpus =
-        corpus_rows("readers_accept_damaged_files_without_panic_and_in_chunks_of_any_size (corpus only)");
-    for (number, row) in corpus.unwrap_or_default().iter().chain(&own_rows()).enumerate() {
-        let whole = fs::read(&row.path).unwrap();
-        let format = Format::detect(&whole).unwrap();
+    read_damaged(&own_rows());
+}
+
+#[test]
+#[ignore = "real: needs the corpus of published histories"]
+fn readers_accept_damaged_files_of_the_corpus() {
+    read_damaged(&corpus_rows());
+}
+
+/// Damages each file at random. Reading it at once and in small chunks must give the same result.
+fn read_damaged(rows: &[Row]) {
+    for (number, row) in rows.iter().enumerate() {
+        let whole = fs::read(&row.path).expect("a file of the manifest exists");
+        let format = Format::detect(&whole).expect("its format is known");
         let mut rng = Rng::new(number as u64);
         for _ in 0..4 {
             // The beginning of a file is enough, because readers keep little state.

@@ -244,7 +244,8 @@ mod tests {
     #[test]
     fn no_fault_is_planned_for_the_leader_of_a_system_that_reports_none() {
         let count = |system, args: &[&str], word| {
-            let plans = (0..50).map(|seed| format!("{:?}", planned_for(system, args, seed).unwrap()));
+            let plans = (0..tiers::scaled(12, 50))
+                .map(|seed| format!("{:?}", planned_for(system, args, seed).unwrap()));
             plans.filter(|plan| plan.contains(word)).count()
         };
         for (args, word) in [(&[][..], "Primaries"), (&["--swarm"], "Primaries"), (&["--swarm"], "NewLeader")]

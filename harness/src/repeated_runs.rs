@@ -121,7 +121,7 @@ mod tests {
     /// The options of a valid run.
     const VALID: &str = "--seed 1 --time-limit 3s";
     /// The options of a run in which a read is stale.
-    const STALE: &str = "--seed 8 --time-limit 60s --nemesis-interval 1s --bug reads-without-quorum";
+    const STALE: &str = "--seed 1 --time-limit 3s --nemesis none --bug stale-local-reads";
 
     fn simulate(options: &str, store: &Path) -> Result<TestResult, HarnessError> {
         let words = ["tribunal", "test", "raft", "--on", "sim", "--store", store.to_str().unwrap()];

@@ -247,9 +247,9 @@ fn checkers(entry: &ModelInfo) -> impl Iterator<Item = Box<dyn Checker>> {
 
 /// Returns for how many random histories this checker reports a violation before their end. Its verdict on all of
 /// those must be invalid in the end.
-fn violations_reported(check: &dyn Checker, model: &str) -> usize {
+fn violations_reported(check: &dyn Checker, model: &str, histories: u64) -> usize {
     let mut reported = 0;
-    for seed in 0..cases(400) {
+    for seed in 0..histories {
         // A budget ends at a certain time, so each history needs its own.
         let (history, budget) = (random(model, &mut Rng::new(seed)), Budget::default());
         let mut running = online(check);
@@ -278,17 +278,19 @@ fn violations_reported(check: &dyn Checker, model: &str) -> usize {
 
 #[test]
 fn a_violation_reported_online_always_means_invalid_in_the_end() {
+    let histories = cases(400).max(40);
     for entry in MODELS.iter().filter(|entry| !["list-append", "rw-register"].contains(&entry.name)) {
         let supported = checkers(entry).any(|check| check.supports_online());
-        let reported: usize = checkers(entry).map(|check| violations_reported(&*check, entry.name)).sum();
+        let reported: usize =
+            checkers(entry).map(|check| violations_reported(&*check, entry.name, histories)).sum();
         println!("{}: {reported} violations", entry.name);
         let exempt = ["lock", "guarded", "list", "text", "stack", "priority-queue", "exact-set"];
         if !exempt.contains(&entry.name) {
-            assert_eq!(supported, reported as u64 > cases(400) / 40, "{}: {reported} violations", entry.name);
+            assert_eq!(supported, reported as u64 > histories / 40, "{}: {reported} violations", entry.name);
         }
     }
-    let missing = violations_reported(&SetFull { linearizable: true }, "set-full");
-    let present = violations_reported(&SetFull::default(), "set-full");
+    let missing = violations_reported(&SetFull { linearizable: true }, "set-full", histories.max(400));
+    let present = violations_reported(&SetFull::default(), "set-full", histories.max(400));
     assert!(
         missing > present,
         "missing elements count only if the set is linearizable: {missing}, {present}"

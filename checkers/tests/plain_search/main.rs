@@ -16,9 +16,6 @@ use objects::{OBJECTS, Object, State};
 use std::time::{Duration, Instant};
 use tribunal_checkers::{Budget, OperationLog, Report, Specification, Verdict, catalog};
 
-/// The number of steps of the plain search.
-const STEPS: usize = 200_000;
-
 /// The limits of the checkers: far more time than the plain search needs, and the least memory that `tribunal check` uses by
 /// default.
 const LIMITS: (Duration, usize) = (Duration::from_secs(120), 2 << 30);
@@ -26,8 +23,12 @@ const LIMITS: (Duration, usize) = (Duration::from_secs(120), 2 << 30);
 /// A checker is slow if it takes more than this, and ten times as long as the plain search.
 const SLOW: Duration = Duration::from_millis(20);
 
-fn cases(default: u64) -> u64 {
-    std::env::var("TRIBUNAL_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(default)
+/// Returns the number of histories.
+fn cases() -> u64 {
+    std::env::var("TRIBUNAL_CASES")
+        .ok()
+        .and_then(|cases| cases.parse().ok())
+        .unwrap_or(tiers::scaled(20, 160))
 }
 
 fn by_model(object: &Object, history: &History) -> Report {
@@ -67,14 +68,16 @@ fn fault(report: &Report, expected: bool) -> Option<String> {
 
 #[test]
 fn the_checkers_find_what_a_plain_search_finds() {
+    // The steps of the plain search. A limit of few leaves only small histories for the checkers.
+    let steps = if cases() > 100 { 200_000 } else { 300 };
     let (mut faults, mut decided) = (Vec::new(), [0; 2]);
-    for seed in 0..cases(160) {
+    for seed in 0..cases() {
         let mut rng = Rng::new(seed).split("plain search");
         let object = &OBJECTS[seed as usize % OBJECTS.len()];
         let shape = Shape::random(object, &mut rng);
         let history = generate(object, &shape, &mut rng);
         let begin = Instant::now();
-        let Some(expected) = search::explains(object, &history, STEPS) else { continue };
+        let Some(expected) = search::explains(object, &history, steps) else { continue };
         let plain = begin.elapsed();
         decided[usize::from(expected)] += 1;
         let checkers: [(&str, &dyn Fn() -> Report); 2] = [
@@ -94,5 +97,5 @@ fn the_checkers_find_what_a_plain_search_finds() {
     }
     println!("{decided:?} histories were invalid and valid");
     assert!(faults.is_empty(), "{} faults:\n{}", faults.len(), faults.join("\n"));
-    assert!(decided.iter().all(|count| *count > cases(160) / 20), "{decided:?}");
+    assert!(decided.iter().all(|count| *count > cases() / 20), "{decided:?}");
 }

@@ -32,7 +32,7 @@ impl Machine {
         };
         let kib = field("/proc/meminfo", "MemTotal").unwrap_or_default();
         let kib: u64 = kib.split(' ').next().and_then(|kib| kib.parse().ok()).unwrap_or(0);
-        let build = if cfg!(debug_assertions) { "debug build: slow" } else { "release" };
+        let build = if env!("TRIBUNAL_OPT_LEVEL") == "0" { "debug build: slow" } else { "release" };
         Machine {
             processor: field("/proc/cpuinfo", "model name").unwrap_or_else(|| "unknown".to_owned()),
             cores: available_parallelism().map_or(1, usize::from),

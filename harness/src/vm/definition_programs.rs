@@ -272,8 +272,9 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs MariaDB"]
     fn galera_has_the_programs_for_state_transfers() {
-        let Some(script) = programs::find("wsrep_sst_rsync") else { return println!("skipped: no MariaDB") };
+        let script = programs::find("wsrep_sst_rsync").expect("MariaDB is installed");
         let galera = systems::shipped_definitions().find(|definition| definition.name == "galera").unwrap();
         let mut image = Initramfs::default();
         add_programs(&mut image, &galera, Path::new(""), &ProjectFiles::default()).unwrap();

@@ -1,7 +1,6 @@
 //! What remains after agents were killed. They run as on SSH hosts, but are started on this machine.
 
-use crate::ssh_hosts::skip;
-use crate::test_program::{install_script, reserve_machine, wait_until};
+use crate::test_program::{install_script, wait_until};
 use agent::protocol::{AgentMessage, Answer, Command as Line, Hello, NumberedRequest, Request};
 use linux::cgroup::{self, Limit};
 use linux::process::Process;
@@ -76,7 +75,7 @@ impl TestAgent {
         let Ok(Answer::Started(node)) = self.request(Request::Start(line)) else {
             panic!("it does not start")
         };
-        wait_until("its child has its own session", 10, || child.exists());
+        wait_until("its child has its own session", || child.exists());
         let child = fs::read_to_string(child).expect("it is there").trim().parse().expect("a number");
         [node, child].map(|pid| Process::of(pid).expect("it runs"))
     }
@@ -94,8 +93,8 @@ impl TestAgent {
     }
 
     fn wait_until_clean(&mut self, processes: &[Process]) {
-        wait_until("all processes are gone", 10, || processes.iter().all(|process| process.is_gone()));
-        wait_until("no group and no mount is left", 10, || self.groups().is_empty() && !self.is_mounted());
+        wait_until("all processes are gone", || processes.iter().all(|process| process.is_gone()));
+        wait_until("no group and no mount is left", || self.groups().is_empty() && !self.is_mounted());
         self.guard.wait().expect("it is our child");
     }
 }
@@ -105,19 +104,9 @@ fn kill(pid: u32) {
     assert!(killed.expect("there is kill").success());
 }
 
-/// Returns whether the faults of an agent can be injected here; otherwise reports the test as skipped.
-fn can(test: &str) -> bool {
-    let froze = cgroup::check_support(&format!("tribunal-probe-{}", std::process::id()), Limit::Freeze);
-    let why = linux::disk::check_support().and(froze).err();
-    why.as_deref().map(|why| skip(test, why)).is_none()
-}
-
 #[test]
+#[ignore = "real: needs root, FUSE and control groups"]
 fn a_killed_agent_is_cleaned_up() {
-    let _alone = reserve_machine();
-    if !can("a_killed_agent_is_cleaned_up") {
-        return;
-    }
     let place = TempDir::new().expect("there is a temporary directory");
     let mut test_agent = TestAgent::begin(place.path());
     assert_eq!(test_agent.request(Request::Mount), Ok(Answer::Done));
@@ -145,7 +134,7 @@ fn a_killed_agent_is_cleaned_up() {
     test_agent.guard.wait().expect("it is our child");
     let mut next = TestAgent::begin(place.path());
     assert_eq!(next.request(Request::Wipe), Ok(Answer::Done));
-    wait_until("the node is gone", 10, || node.is_gone());
+    wait_until("the node is gone", || node.is_gone());
     assert!(test_agent.groups().is_empty() && !test_agent.is_mounted());
     kill(child.pid);
     drop(next.requests);
@@ -153,11 +142,8 @@ fn a_killed_agent_is_cleaned_up() {
 }
 
 #[test]
+#[ignore = "real: needs root, FUSE and control groups"]
 fn an_agent_without_its_guard_repairs_everything_and_ends() {
-    let _alone = reserve_machine();
-    if !can("an_agent_without_its_guard_repairs_everything_and_ends") {
-        return;
-    }
     let place = TempDir::new().expect("there is a temporary directory");
     let mut test_agent = TestAgent::begin(place.path());
     assert_eq!(test_agent.request(Request::Mount), Ok(Answer::Done));
@@ -170,7 +156,6 @@ fn an_agent_without_its_guard_repairs_everything_and_ends() {
 
 #[test]
 fn only_one_agent_runs_at_a_time() {
-    let _alone = reserve_machine();
     let place = TempDir::new().expect("there is a temporary directory");
     let test_agent = TestAgent::begin(place.path());
     let second = start_agent(place.path()).wait_with_output().expect("it ends");
@@ -186,7 +171,6 @@ const SYSTEMCTL: &str = "#!/bin/sh\necho \"$*\" >>\"${0%/*}/calls\"\n[ \"$1\" !=
 
 #[test]
 fn a_service_that_is_starting_is_stopped_with_its_node() {
-    let _alone = reserve_machine();
     let place = TempDir::new().expect("there is a temporary directory");
     let programs = place.path().join("programs");
     fs::create_dir(&programs).expect("it can be created");
@@ -198,7 +182,7 @@ fn a_service_that_is_starting_is_stopped_with_its_node() {
         let args = ["unit", "kv.service"].map(str::to_owned).to_vec();
         let line = Line { program: env!("CARGO_BIN_EXE_tribunal").to_owned(), args, env: Vec::new() };
         assert!(matches!(test_agent.request(Request::Start(line)), Ok(Answer::Started(_))));
-        wait_until("systemd is to start it", 10, || calls().ends_with("\nstart kv.service\n"));
+        wait_until("systemd is to start it", || calls().ends_with("\nstart kv.service\n"));
         if kills_agent {
             kill(test_agent.agent);
             test_agent.guard.wait().expect("it is our child");

@@ -66,7 +66,7 @@ pub fn test_for_bug(bug: Bug, seed: u64) -> Trial {
 
 /// Returns a test that shows a bug: frequent faults of every kind, or a special plan for bugs that need a sequence of
 /// faults.
-fn test_for_bug_in(bug: Bug, protocol: &'static str, seed: u64) -> Trial {
+pub fn test_for_bug_in(bug: Bug, protocol: &'static str, seed: u64) -> Trial {
     let trial = Trial { bug: Some(bug), ..Trial::of(protocol, seed) };
     if let Some(&(_, workload)) = WORKLOADS.iter().find(|(bugs, _)| bugs.contains(&bug)) {
         return Trial { workload, ..trial };
@@ -294,7 +294,7 @@ fn find_bug(bug: Bug, protocol: &'static str) -> Option<(u64, String)> {
 }
 
 /// Returns the first violation of a run, with its checker.
-fn first_violation(trial: &Trial) -> Option<String> {
+pub fn first_violation(trial: &Trial) -> Option<String> {
     let (checker, anomaly) = violations(trial).into_iter().next()?;
     Some(format!("{checker}: {anomaly}"))
 }
@@ -309,7 +309,7 @@ pub fn violations(trial: &Trial) -> Vec<(String, String)> {
 
 /// Bugs that violate no invariant in the simulator and are found only in client operations, with further workloads
 /// that find them. A long fork is never among them, because every node reads a prefix of one log.
-const VISIBLE_TO_CLIENTS: &[(Bug, &[&str])] = &[
+pub const VISIBLE_TO_CLIENTS: &[(Bug, &[&str])] = &[
     (
         Bug::StaleLocalReads,
         &[
@@ -330,7 +330,8 @@ const VISIBLE_TO_CLIENTS: &[(Bug, &[&str])] = &[
 ];
 
 #[test]
-fn bugs_visible_to_clients_are_found_by_other_workloads() {
+#[ignore = "soak: searches up to 100 seeds for each bug"]
+fn soak_bugs_visible_to_clients_are_found_by_other_workloads() {
     let hunts: Vec<(Bug, &str)> = VISIBLE_TO_CLIENTS
         .iter()
         .flat_map(|(bug, workloads)| workloads.iter().map(|workload| (*bug, *workload)))
@@ -347,7 +348,8 @@ fn bugs_visible_to_clients_are_found_by_other_workloads() {
 
 /// With `TRIBUNAL_PROTOCOL=abd` only the bugs of that protocol are tested.
 #[test]
-fn every_bug_is_found_and_runs_without_it_are_valid() {
+#[ignore = "soak: searches up to 100 seeds for each bug"]
+fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
     let protocol_filter = std::env::var("TRIBUNAL_PROTOCOL").ok();
     let wanted = |protocol: &str| protocol_filter.as_deref().is_none_or(|name| name == protocol);
     let pairs = Bug::ALL.iter().flat_map(|bug| bug.protocols().iter().map(|protocol| (*bug, *protocol)));
@@ -375,8 +377,9 @@ fn every_bug_is_found_and_runs_without_it_are_valid() {
 
 #[test]
 fn lease_reads_are_valid_with_accurate_clocks() {
-    each_seed(1..=30, |seed| {
-        let trial = leaders_with_slow_clocks(Trial { bug: Some(Bug::LeaseReads), ..Trial::new(seed) });
+    let time = Duration::from_secs(tiers::scaled(10, 60));
+    each_seed(1..=tiers::scaled(1, 30), |seed| {
+        let trial = leaders_with_slow_clocks(Trial { bug: Some(Bug::LeaseReads), time, ..Trial::new(seed) });
         // The same partitions with nearly accurate clocks; a drift of up to 5 % is allowed.
         let steps = trial.plan.clone().expect("it has a plan").0;
         let steps = steps.into_iter().filter(|step| step.intent.kind() != FaultKind::Clock).collect();

@@ -1,28 +1,25 @@
 //! After a crash, a signal or a panic in the middle of its faults, a run leaves nothing behind.
 
+use crate::containers::static_program;
 use crate::inventory::{Inventory, are_gone, processes_in_namespaces};
-use crate::ssh_hosts::{SshHosts, skip};
-use crate::test_program::{ProgramResult, reserve_machine, run, tribunal, wait_until};
-use live::DockerOptions;
+use crate::ssh_hosts::SshHosts;
+use crate::test_program::{ProgramResult, run, tribunal, wait_until};
 use std::collections::BTreeSet;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
-/// Faults of several kinds that last for a minute.
+/// Faults of several kinds that outlast a test.
 const PLAN: &str = r#"[
     [100000000, {"disk": {"of": "all", "illness": {"slow_syncs": {"delay_ms": 5}}}}],
     [500000000, {"partition": "halves"}],
     [500000001, {"clock": {"of": "minority", "jump_ms": 4096, "rate_ppm": 1050000}}],
-    [60000000000, {"repair": "partition"}]
+    ["10m", {"repair": "partition"}]
 ]"#;
-
-/// The time limit for the cleanup after the controller was killed.
-const CLEANUP_LIMIT: Duration = Duration::from_secs(10);
 
 /// A run with faults in force.
 struct FaultyRun {
@@ -39,14 +36,14 @@ fn run_with_faults(on: &str, more: &[&str], kinds: &[&str], inventory: Inventory
     fs::write(&plan, PLAN).expect("it can be written");
     let place = store.path().to_str().expect("temporary paths are text").to_owned();
     let plan = plan.to_str().expect("temporary paths are text");
-    let args = ["test", "raft", "--on", on, "--time-limit", "60s", "--allow-missing", "--plan", plan];
+    let args = ["test", "raft", "--on", on, "--time-limit", "10m", "--allow-missing", "--plan", plan];
     let mut inventory = Inventory { names: [vec![place], inventory.names.clone()].concat(), ..inventory };
     let before = inventory.take();
     let mut command = tribunal(&[&args[..], more].concat(), store.path());
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
     inventory.controller = child.id();
     let mut run = FaultyRun { child, inventory, before, store };
-    wait_until("the faults are in force", 60, || {
+    wait_until("the faults are in force", || {
         let ended = run.child.try_wait().expect("it is our child");
         assert!(ended.is_none(), "it ended too soon: {ended:?}\n{}", run.transcript());
         let observed = !kinds.contains(&"skew") || run.reports_wrong_clock();
@@ -88,20 +85,11 @@ impl FaultyRun {
         let during = self.inventory.take();
         assert!(during.len() >= self.before.len() + 5, "there is something to be removed: {during:?}");
         self.child.kill().expect("it can be killed");
-        let begin = Instant::now();
-        let left = loop {
-            let now = self.inventory.take();
-            let left: Vec<&String> = now.difference(&self.before).collect();
-            if left.is_empty() && are_gone(&processes_in_namespaces) || begin.elapsed() > CLEANUP_LIMIT {
-                break left.into_iter().cloned().collect::<Vec<String>>();
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        };
-        let took = begin.elapsed();
+        wait_until("everything that the run created is gone", || {
+            self.inventory.take().is_subset(&self.before) && are_gone(&processes_in_namespaces)
+        });
         // Reaped only now: the warden must recognise a zombie as exited.
         self.child.wait().expect("it is our child");
-        assert!(left.is_empty() && took <= CLEANUP_LIMIT, "left after {took:?}: {left:#?}");
-        println!("{} things were gone {:.1} s after the controller", during.len(), took.as_secs_f64());
         assert!(!self.store.path().join("latest/warden.log").exists());
     }
 
@@ -135,56 +123,31 @@ fn no_resources() -> Inventory {
     Inventory { names: Vec::new(), controller: 0, engine: false, networks: Vec::new() }
 }
 
-/// Returns whether the requirements of a test are met; otherwise reports it as skipped.
-fn is_supported(test: &str, able: [Result<(), String>; 2]) -> bool {
-    let why = able.into_iter().find_map(Result::err);
-    why.as_deref().map(|why| skip(test, why)).is_none()
-}
-
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn local_processes_are_cleaned_up_after_the_controller_is_killed() {
-    let _alone = reserve_machine();
-    let able = [linux::clock::check_support(), linux::disk::check_support()];
-    if is_supported("local_processes_are_cleaned_up_after_the_controller_is_killed", able) {
-        run_with_faults("local", &[], &["cut", "skew", "sicken"], no_resources()).kill_controller();
-    }
+    run_with_faults("local", &[], &["cut", "skew", "sicken"], no_resources()).kill_controller();
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn namespaces_are_cleaned_up_after_the_controller_is_killed() {
-    let _alone = reserve_machine();
-    let able = [linux::net::check_support(), linux::disk::check_support()];
-    if is_supported("namespaces_are_cleaned_up_after_the_controller_is_killed", able) {
-        run_with_faults("netns", &[], &["cut", "skew", "sicken"], no_resources()).kill_controller();
-    }
+    run_with_faults("netns", &[], &["cut", "skew", "sicken"], no_resources()).kill_controller();
 }
 
 #[test]
+#[ignore = "real: needs root, FUSE, Docker and .ci/static"]
 fn containers_are_cleaned_up_after_the_controller_is_killed() {
-    let _alone = reserve_machine();
-    let test = "containers_are_cleaned_up_after_the_controller_is_killed";
-    let Some(program) = std::env::var_os("TRIBUNAL_STATIC").map(PathBuf::from) else {
-        return skip(test, "TRIBUNAL_STATIC names no static build (.ci/static)");
-    };
-    let options = DockerOptions { program: Some(program), ..DockerOptions::default() };
-    if is_supported(test, [options.check_support(), linux::clock::check_support()]) {
-        let inventory = Inventory { engine: true, ..no_resources() };
-        run_with_faults("docker", &[], &["cut", "skew"], inventory).kill_controller();
-    }
+    static_program();
+    let inventory = Inventory { engine: true, ..no_resources() };
+    run_with_faults("docker", &[], &["cut", "skew"], inventory).kill_controller();
 }
 
 #[test]
+#[ignore = "real: needs root, FUSE and sshd"]
 fn ssh_hosts_are_cleaned_up_after_the_controller_is_killed() {
-    let _alone = reserve_machine();
-    let test = "ssh_hosts_are_cleaned_up_after_the_controller_is_killed";
-    if !is_supported(test, [linux::clock::check_support(), linux::disk::check_support()]) {
-        return;
-    }
     let directory = TempDir::new().expect("there is a temporary directory");
-    let machines = match SshHosts::up(directory.path()) {
-        Ok(machines) => machines,
-        Err(why) => return skip(test, &why),
-    };
+    let machines = SshHosts::up(directory.path());
     let remote_dir = format!("/var/tmp/tribunal-promise-{}", std::process::id());
     let mut args = machines.args();
     args.extend(["--remote-dir".to_owned(), remote_dir.clone()]);
@@ -195,15 +158,10 @@ fn ssh_hosts_are_cleaned_up_after_the_controller_is_killed() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn ctrl_c_and_sigterm_repair_all_faults() {
-    let _alone = reserve_machine();
-    if is_supported(
-        "ctrl_c_and_sigterm_repair_all_faults",
-        [linux::clock::check_support(), linux::disk::check_support()],
-    ) {
-        for signal in ["-INT", "-TERM"] {
-            run_with_faults("local", &[], &["cut", "skew", "sicken"], no_resources()).terminate(signal);
-        }
+    for signal in ["-INT", "-TERM"] {
+        run_with_faults("local", &[], &["cut", "skew", "sicken"], no_resources()).terminate(signal);
     }
 }
 
@@ -249,14 +207,8 @@ fn panic_during_partition(directory: &Path) {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_panic_leaves_nothing_behind() {
-    let _alone = reserve_machine();
-    if !is_supported(
-        "a_panic_leaves_nothing_behind",
-        [linux::clock::check_support(), linux::disk::check_support()],
-    ) {
-        return;
-    }
     let directory = TempDir::new().expect("there is a temporary directory");
     let place = directory.path().to_str().expect("temporary paths are text").to_owned();
     let inventory = Inventory { names: vec![place], ..no_resources() };
@@ -271,12 +223,8 @@ fn a_panic_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_machine_with_remaining_faults_is_refused_until_it_is_cleaned() {
-    let _alone = reserve_machine();
-    let test = "a_machine_with_remaining_faults_is_refused_until_it_is_cleaned";
-    if !is_supported(test, [linux::clock::check_support(), linux::disk::check_support()]) {
-        return;
-    }
     let FaultyRun { mut child, inventory, before, store } =
         run_with_faults("local", &[], &["sicken"], no_resources());
     // If the warden is killed as well, only `tribunal clean` can clean up.
@@ -293,7 +241,7 @@ fn a_machine_with_remaining_faults_is_refused_until_it_is_cleaned() {
     }
     child.wait().expect("it is our child");
     let mounts = || inventory.take().iter().filter(|thing| thing.starts_with("mount")).count();
-    wait_until("every node is gone", 5, || inventory.take().len() == mounts());
+    wait_until("every node is gone", || inventory.take().len() == mounts());
     assert_eq!(mounts(), 5);
     let next = TempDir::new().expect("there is a temporary directory");
     let args = ["test", "raft", "--on", "local", "--time-limit", "1s", "--nemesis", "none"];

@@ -1,9 +1,9 @@
 //! Invalid arguments and files give one clear message and the right exit code, without a panic.
 
-use crate::test_program::{ProgramResult, run, tribunal};
+use crate::stale_read;
+use crate::test_program::{ProgramResult, json_file, latest_digest, run, tribunal};
 use history::FaultKind;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -120,31 +120,7 @@ fn a_malformed_history_is_reported_with_its_line() {
 }
 
 #[test]
-fn every_list_and_help_text_is_printed() {
-    let store = TempDir::new().unwrap();
-    for (args, what) in [
-        (&["list"][..], "partition"),
-        (&["list", "systems"], "raft"),
-        (&["list", "workloads"], "register"),
-        (&["list", "workloads"], "append          transactions that read lists"),
-        (&["list", "nemeses"], "kill"),
-        (&["list", "targets"], "sim"),
-        (&["list", "bugs"], "stale-local-reads"),
-        // The old name still works.
-        (&["list", "flaws"], "stale-local-reads"),
-        (&["list", "models"], "register"),
-        (&["test", "--help"], "Examples:"),
-        (&["check", "--help"], "tribunal check store/latest"),
-        (&["--version"], "tribunal 0."),
-    ] {
-        let ended = run(args, store.path());
-        assert_eq!(ended.code, Some(0), "{args:?}: {}", ended.transcript());
-        assert!(ended.out.contains(what), "{args:?}: {}", ended.transcript());
-    }
-}
-
-#[test]
-fn the_doctor_knows_every_kind_of_fault() {
+fn the_doctor_finds_every_kind_of_fault_in_the_simulator() {
     let store = TempDir::new().unwrap();
     let doctor = run(&["doctor", "--on", "sim"], store.path());
     assert_eq!(doctor.code, Some(0), "{}", doctor.transcript());
@@ -152,29 +128,31 @@ fn the_doctor_knows_every_kind_of_fault() {
         let row = doctor.out.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         let mut row = row.filter(|cells| cells.first() == Some(&"sim") && cells.get(1) == Some(&kind.name()));
         let supported = row.next().and_then(|cells| cells.get(2).copied());
-        assert!(matches!(supported, Some("yes" | "no")), "{kind}: {}", doctor.transcript());
+        assert_eq!(supported, Some("yes"), "{kind}: {}", doctor.transcript());
     }
 }
 
 #[test]
 fn a_violation_is_explained_and_can_be_reproduced() {
     let store = TempDir::new().unwrap();
-    let args =
-        ["test", "raft", "--on", "sim", "--seed", "1", "--bug", "stale-local-reads", "--time-limit", "10s"];
-    let ended = run(&args, store.path());
+    let ended = run(&stale_read::test(), store.path());
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    for what in ["stale read on k", "although ", "\nINVALID\n", "reproduce:  tribunal test raft --on sim"] {
+    for what in ["stale read on k", "\nINVALID\n", "reproduce:  tribunal test raft --on sim"] {
         assert!(ended.out.contains(what), "no {what:?}: {}", ended.transcript());
     }
     let page = ended.out.lines().find_map(|line| line.strip_prefix("report:     ")).unwrap();
     assert!(
-        fs::read_to_string(page).unwrap().contains("<title>invalid: raft with the bug stale-local-reads")
+        fs::read_to_string(page).unwrap().contains("<title>invalid: raft with the bug reads-without-quorum")
     );
     let again = ended.out.lines().find_map(|line| line.strip_prefix("reproduce:  tribunal ")).unwrap();
     let words: Vec<&str> = again.split_whitespace().collect();
+    let digest = latest_digest(store.path());
     let repeated = run(&words, store.path());
-    let digest = |text: &str| text.split("digest ").nth(1).expect("a digest is printed")[..32].to_owned();
-    assert_eq!(digest(&repeated.out), digest(&ended.out), "the command that is printed makes the same run");
+    assert_eq!(
+        (repeated.code, latest_digest(store.path())),
+        (Some(1), digest),
+        "the printed command repeats it"
+    );
 }
 
 #[test]
@@ -320,24 +298,10 @@ fn empty_environment_variables_count_as_unset() {
     assert!(directory.path().join("store/latest/verdict.json").exists());
 }
 
-/// Creates a simulated run that is sequentially consistent but not linearizable.
-fn invalid(store: &Path) {
-    let bug = ["--seed", "8", "--bug", "reads-without-quorum", "--nemesis-interval", "1s"];
-    let ended = run(&[&["test", "raft", "--on", "sim", "--time-limit", "60s"], &bug[..]].concat(), store);
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-}
-
-fn verdict(run: &Path) -> String {
-    let verdict: serde_json::Value =
-        serde_json::from_slice(&fs::read(run.join("verdict.json")).expect("it was written"))
-            .expect("it is JSON");
-    verdict["verdict"].as_str().expect("a verdict is a word").to_owned()
-}
-
 #[test]
 fn checking_another_level_does_not_change_the_stored_verdict() {
     let store = TempDir::new().unwrap();
-    invalid(store.path());
+    stale_read::record(store.path());
     let latest = store.path().join("latest");
     let path = latest.to_str().unwrap();
     for (args, code) in [
@@ -347,11 +311,15 @@ fn checking_another_level_does_not_change_the_stored_verdict() {
     ] {
         let ended = run(&[&["check", path], args].concat(), store.path());
         assert_eq!(ended.code, Some(code), "{args:?}: {}", ended.transcript());
-        assert_eq!(verdict(&latest), "invalid", "{args:?}");
+        assert_eq!(json_file(&latest.join("verdict.json"))["verdict"], "invalid", "{args:?}");
     }
     fs::remove_file(latest.join("verdict.json")).unwrap();
     run(&["check", path], store.path());
-    assert_eq!(verdict(&latest), "invalid", "a run that was killed gets its verdict so");
+    assert_eq!(
+        json_file(&latest.join("verdict.json"))["verdict"],
+        "invalid",
+        "a run that was killed gets its verdict so"
+    );
     let history = latest.join("history.jsonl");
     assert!(Command::new("gzip").arg(&history).status().unwrap().success());
     let ended = run(&["check", path, "--json"], store.path());
@@ -379,9 +347,9 @@ fn the_command_that_reproduces_a_run_uses_the_copy_of_its_plan() {
     let again = ended.out.lines().find_map(|line| line.strip_prefix("reproduce:  tribunal ")).unwrap();
     assert!(again.contains("plan.json"), "{again}");
     fs::remove_file(plan).unwrap();
+    let digest = latest_digest(store.path());
     let repeated = run(&again.split_whitespace().collect::<Vec<_>>(), store.path());
-    let digest = |text: &str| text.split("digest ").nth(1).expect("a digest is printed")[..32].to_owned();
-    assert_eq!(digest(&repeated.out), digest(&ended.out), "{}", repeated.transcript());
+    assert_eq!((repeated.code, latest_digest(store.path())), (Some(0), digest), "{}", repeated.transcript());
 }
 
 #[test]

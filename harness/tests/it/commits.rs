@@ -12,7 +12,13 @@ use tribunal::trial::Trial;
 /// Runs the workload `commit` with only this kind of fault.
 fn commits(protocol: &'static str, kind: FaultKind, seed: u64) -> Trial {
     let time = Duration::from_secs(20);
-    Trial { workload: "commit", nemesis: vec![kind.into()], time, ..Trial::of(protocol, seed) }
+    Trial {
+        workload: "commit",
+        nemesis: vec![kind.into()],
+        time,
+        rate: tiers::scaled(60.0, 200.0),
+        ..Trial::of(protocol, seed)
+    }
 }
 
 /// Returns the report on atomicity and the verdict of all checkers.
@@ -59,7 +65,8 @@ fn one_client_is_enough_to_check_atomic_commitment() {
 }
 
 #[test]
-fn two_phase_commit_blocks_while_a_coordinator_is_down() {
+#[ignore = "soak: searches for a seed with which the coordinator is killed at the right moment"]
+fn soak_two_phase_commit_blocks_while_a_coordinator_is_down() {
     let (longest, rejected) = (Mutex::new(0), Mutex::new(0));
     each_seed(1..=10, |seed| {
         let trial = long_outages("two-phase", seed);
@@ -90,7 +97,7 @@ fn two_phase_commit_blocks_while_a_coordinator_is_down() {
 fn other_protocols_do_not_block_while_a_coordinator_is_down() {
     for (protocol, limit) in [("three-phase", 3_500), ("paxos-commit", 2_000)] {
         let longest = Mutex::new(0);
-        each_seed(1..=10, |seed| {
+        each_seed(1..=tiers::scaled(1, 10), |seed| {
             let (report, verdict) = check_atomicity(&long_outages(protocol, seed))?;
             let doubt = longest_doubt(&report);
             let mut longest = longest.lock().unwrap();
@@ -105,8 +112,8 @@ fn other_protocols_do_not_block_while_a_coordinator_is_down() {
 }
 
 #[test]
-fn three_phase_commit_loses_atomicity_in_a_partition() {
-    let _alone = crate::test_program::reserve_machine();
+#[ignore = "soak: searches for a seed with which both sides decide"]
+fn soak_three_phase_commit_loses_atomicity_in_a_partition() {
     let trial = |seed| Trial {
         interval: Duration::from_secs(3),
         ..commits("three-phase", FaultKind::Partition, seed)
@@ -125,7 +132,7 @@ fn three_phase_commit_loses_atomicity_in_a_partition() {
 
 #[test]
 fn three_phase_commit_is_valid_if_nodes_only_crash() {
-    each_seed(1..=40, |seed| {
+    each_seed(1..=tiers::scaled(2, 40), |seed| {
         let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 3_000 });
         let trial = Trial { interval, ..commits("three-phase", FaultKind::Kill, seed) };
         let (report, verdict) = check_atomicity(&trial)?;
@@ -153,7 +160,7 @@ fn slow_disks(protocol: &'static str, seed: u64) -> Trial {
 #[test]
 fn an_abort_caused_by_a_recently_repaired_fault_is_allowed() {
     for protocol in ["two-phase", "three-phase", "paxos-commit"] {
-        each_seed(1..=20, |seed| {
+        each_seed(1..=tiers::scaled(1, 20), |seed| {
             let (report, verdict) = check_atomicity(&slow_disks(protocol, seed))?;
             match verdict {
                 Verdict::Valid => Ok(()),
@@ -165,7 +172,7 @@ fn an_abort_caused_by_a_recently_repaired_fault_is_allowed() {
 
 #[test]
 fn an_unjustified_abort_is_found_under_faults() {
-    each_seed(1..=5, |seed| {
+    each_seed(1..=tiers::scaled(1, 5), |seed| {
         let trial = Trial { bug: Some(Bug::OwnVoteLate), ..slow_disks("two-phase", seed) };
         let (report, _) = check_atomicity(&trial)?;
         match report.anomalies.iter().any(|anomaly| anomaly.name == "AC4") {
@@ -178,7 +185,7 @@ fn an_unjustified_abort_is_found_under_faults() {
 #[test]
 fn other_protocols_stay_atomic_in_a_partition() {
     for protocol in ["two-phase", "paxos-commit"] {
-        each_seed(1..=20, |seed| {
+        each_seed(1..=tiers::scaled(1, 20), |seed| {
             let interval = Duration::from_secs(3);
             let (report, verdict) =
                 check_atomicity(&Trial { interval, ..commits(protocol, FaultKind::Partition, seed) })?;

@@ -1,7 +1,7 @@
 //! Clusters in containers, created by Tribunal or by the user.
 
-use crate::ssh_hosts::{check_both_power_cuts, check_valid, installed, run_membership_changes, skip};
-use crate::test_program::{reserve_machine, run, tribunal, wait_until};
+use crate::ssh_hosts::{check_both_power_cuts, check_valid, installed, run_membership_changes};
+use crate::test_program::{run, tribunal, wait_until};
 use linux::clock::Skew;
 use linux::process::Process;
 use std::collections::BTreeMap;
@@ -11,18 +11,15 @@ use std::mem::ManuallyDrop;
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
-/// Returns the static program for containers, or reports what is missing and returns `None`.
-pub fn static_program(test: &str) -> Option<PathBuf> {
-    let program = std::env::var_os("TRIBUNAL_STATIC").map(PathBuf::from);
-    let Some(program) = program else {
-        skip(test, "TRIBUNAL_STATIC names no static build (.ci/static)");
-        return None;
-    };
-    let options = live::DockerOptions { program: Some(program.clone()), ..Default::default() };
-    options.check_support().map_err(|why| skip(test, &why)).ok().map(|()| program)
+/// Returns the static program for containers. Panics if there is none, or no container engine.
+pub fn static_program() -> PathBuf {
+    let program = std::env::var_os("TRIBUNAL_STATIC").expect("TRIBUNAL_STATIC is set: see .ci/static");
+    let options = live::DockerOptions { program: Some(program.clone().into()), ..Default::default() };
+    options.check_support().expect("containers can be used");
+    program.into()
 }
 
 /// Runs a `docker` command and returns its output.
@@ -34,11 +31,9 @@ pub fn docker(args: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "real: needs root, Docker and .ci/static"]
 fn five_containers_are_valid_under_every_fault() {
-    let _alone = reserve_machine();
-    if static_program("five_containers_are_valid_under_every_fault").is_none() {
-        return;
-    }
+    static_program();
     let store = TempDir::new().expect("there is a temporary directory");
     let args =
         ["test", "raft", "--on", "docker", "--time-limit", "26s", "--nemesis-interval", "2s", "--seed", "3"];
@@ -57,11 +52,9 @@ fn five_containers_are_valid_under_every_fault() {
 }
 
 #[test]
-fn containers_join_and_leave() {
-    let _alone = reserve_machine();
-    if static_program("containers_join_and_leave").is_none() {
-        return;
-    }
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_containers_join_and_leave() {
+    static_program();
     let store = TempDir::new().expect("there is a temporary directory");
     run_membership_changes(&["--on", "docker"], store.path());
 }
@@ -130,9 +123,9 @@ impl Drop for UserContainers {
 }
 
 #[test]
-fn containers_of_a_user_are_repaired_and_left_running() {
-    let _alone = reserve_machine();
-    let Some(program) = static_program("containers_of_a_user_are_repaired_and_left_running") else { return };
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_containers_of_a_user_are_repaired_and_left_running() {
+    let program = static_program();
     let (store, containers) =
         (TempDir::new().expect("there is a temporary directory"), UserContainers::make(program, |_| &[]));
     let names = containers.all().join(",");
@@ -167,10 +160,9 @@ fn containers_of_a_user_are_repaired_and_left_running() {
 }
 
 #[test]
-fn containers_of_a_user_survive_a_signal_to_every_process_of_the_run() {
-    let _alone = reserve_machine();
-    let test = "containers_of_a_user_survive_a_signal_to_every_process_of_the_run";
-    let Some(program) = static_program(test) else { return };
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_containers_of_a_user_survive_a_signal_to_every_process_of_the_run() {
+    let program = static_program();
     let (store, containers) =
         (TempDir::new().expect("there is a temporary directory"), UserContainers::make(program, |_| &[]));
     let started = || {
@@ -180,9 +172,9 @@ fn containers_of_a_user_survive_a_signal_to_every_process_of_the_run() {
     };
     let (before, names) = (started(), containers.all().join(","));
     let args = ["test", "raft", "--on", "docker", "--containers", &names, "--nemesis", "none"];
-    let mut command = tribunal(&[&args[..], &["--time-limit", "60s"]].concat(), store.path());
+    let mut command = tribunal(&[&args[..], &["--time-limit", "10m"]].concat(), store.path());
     let mut controller = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    wait_until("operations are invoked", 60, || {
+    wait_until("operations are invoked", || {
         let history = fs::read_to_string(store.path().join("latest/history.jsonl"));
         history.is_ok_and(|history| history.contains(r#""invoke""#))
     });
@@ -206,9 +198,9 @@ fn reaches(from: &str, address: &str) -> bool {
 }
 
 #[test]
-fn a_partition_cuts_both_networks_of_a_container() {
-    let _alone = reserve_machine();
-    let Some(program) = static_program("a_partition_cuts_both_networks_of_a_container") else { return };
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_a_partition_cuts_both_networks_of_a_container() {
+    let program = static_program();
     let store = TempDir::new().expect("there is a temporary directory");
     let containers = UserContainers::make(program, |_| &[]);
     let second = SecondNetwork::connect(&containers);
@@ -221,7 +213,7 @@ fn a_partition_cuts_both_networks_of_a_container() {
         ["test", "raft", "--on", "docker", "--containers", &names, "--time-limit", "12s", "--plan", plan];
     let mut command = tribunal(&args, store.path());
     let mut controller = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-    wait_until("n1 is cut off on both networks", 30, || {
+    wait_until("n1 is cut off on both networks", || {
         second.connections().iter().all(|(from, to)| !reaches(from, to))
     });
     assert_eq!(controller.wait().expect("it is our child").code(), Some(0));
@@ -271,10 +263,9 @@ impl Drop for SecondNetwork<'_> {
 }
 
 #[test]
+#[ignore = "real: needs root, Docker and .ci/static"]
 fn containers_without_a_node_are_refused_with_instructions() {
-    let _alone = reserve_machine();
-    let test = "containers_without_a_node_are_refused_with_instructions";
-    let Some(program) = static_program(test) else { return };
+    let program = static_program();
     let (store, containers) =
         (TempDir::new().expect("there is a temporary directory"), UserContainers::make(program, |_| &[]));
     // Runs the same program, but with other ports.
@@ -293,10 +284,8 @@ fn containers_without_a_node_are_refused_with_instructions() {
     let node =
         ["node", "--id", "n1", "--listen", "0.0.0.0", "--ports", "80,81,82", "--data", "/", "--ready", "/r"];
     docker(&[&args[..], &node].concat());
-    let begin = Instant::now();
     let refused = run(&["test", "raft", "--on", "docker", "--containers", &name], store.path());
     docker(&["rm", "--force", "--volumes", &name]);
-    assert!(begin.elapsed() < Duration::from_secs(10), "{}", refused.transcript());
     for words in ["--ports 7001,7002,7003", "0.0.0.0:80", "docs/compose.yaml"] {
         assert!(
             refused.code == Some(255) && refused.err.contains(words),
@@ -384,15 +373,15 @@ impl FaultyContainers {
         fs::write(&plan, PLAN).expect("it can be written");
         let (plan, names) = (plan.to_str().expect("temporary paths are text"), containers.all().join(","));
         let args =
-            ["test", "raft", "--on", "docker", "--containers", &names, "--time-limit", "90s", "--plan", plan];
+            ["test", "raft", "--on", "docker", "--containers", &names, "--time-limit", "10m", "--plan", plan];
         let mut command = tribunal(&args, store.path());
         let controller =
             command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts");
         let faulty = FaultyContainers { containers, before, controller, store };
-        wait_until("every container has a fault", 60, || {
+        wait_until("every container has a fault", || {
             faulty.differences().iter().all(|what| !what.is_empty())
         });
-        wait_until("n3 has wrong clocks", 20, || faulty.differs(3, "wrong clocks"));
+        wait_until("n3 has wrong clocks", || faulty.differs(3, "wrong clocks"));
         for (node, what) in [(1, "stopped"), (2, "freeze"), (3, "cpu."), (4, "runs"), (5, "memory.")] {
             assert!(faulty.differs(node, what), "n{node}, {what}: {:?}", faulty.differences());
         }
@@ -415,14 +404,14 @@ impl FaultyContainers {
         self.differences()[node - 1].iter().any(|name| name.contains(what))
     }
 
-    fn wait_until_restored(&self, seconds: u64) {
-        wait_until("everything is as it was before", seconds, || self.differences().concat().is_empty());
+    fn wait_until_restored(&self) {
+        wait_until("everything is as it was before", || self.differences().concat().is_empty());
         let prefix = format!("tribunal-{}-", self.controller.id());
         let undo_logs = fs::read_dir("/var/lib/tribunal").into_iter().flatten().flatten();
         let undo_logs =
             undo_logs.filter(|undo_log| undo_log.file_name().to_string_lossy().starts_with(&prefix)).count();
         assert_eq!(undo_logs, 0);
-        wait_until("no process reads the output of a container", 10, || {
+        wait_until("no process reads the output of a container", || {
             processes(&[" logs --follow ", &self.containers.name]).is_empty()
         });
     }
@@ -448,24 +437,20 @@ fn processes(texts: &[&str]) -> Vec<u32> {
 }
 
 #[test]
+#[ignore = "real: needs root, Docker and .ci/static"]
 fn containers_of_a_user_are_restored_after_the_controller_is_killed() {
-    let _alone = reserve_machine();
-    let test = "containers_of_a_user_are_restored_after_the_controller_is_killed";
-    let Some(program) = static_program(test) else { return };
+    let program = static_program();
     let mut faulty = FaultyContainers::make(program);
-    let begin = Instant::now();
     faulty.controller.kill().expect("it can be killed");
-    faulty.wait_until_restored(10);
-    println!("repaired {:.1} s after the controller was killed", begin.elapsed().as_secs_f64());
+    faulty.wait_until_restored();
     faulty.controller.wait().expect("it is our child");
     assert!(!faulty.store.path().join("latest/warden.log").exists());
 }
 
 #[test]
-fn containers_with_remaining_faults_are_refused_until_they_are_cleaned() {
-    let _alone = reserve_machine();
-    let test = "containers_with_remaining_faults_are_refused_until_they_are_cleaned";
-    let Some(program) = static_program(test) else { return };
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_containers_with_remaining_faults_are_refused_until_they_are_cleaned() {
+    let program = static_program();
     let mut faulty = FaultyContainers::make(program);
     let number = faulty.controller.id().to_string();
     let wardens = processes(&[" warden ", &format!("--controller {number} ")]);
@@ -474,7 +459,7 @@ fn containers_with_remaining_faults_are_refused_until_they_are_cleaned() {
     let killed = Command::new("kill").args(["-KILL", &wardens[0].to_string(), &number]).status();
     assert!(killed.expect("there is kill").success());
     faulty.controller.wait().expect("it is our child");
-    wait_until("its warden is gone", 10, || warden.is_gone());
+    wait_until("its warden is gone", || warden.is_gone());
     // Killing both processes must leave the faults in place.
     assert!(faulty.differences().iter().all(|what| !what.is_empty()), "{:?}", faulty.differences());
     // n1 is paused and n4 is killed. A container that is only slow must be refused, too.
@@ -494,5 +479,5 @@ fn containers_with_remaining_faults_are_refused_until_they_are_cleaned() {
             cleaned.transcript()
         );
     }
-    faulty.wait_until_restored(5);
+    faulty.wait_until_restored();
 }

@@ -97,12 +97,19 @@ pub const DETECTED_BUGS: &[DetectedBug] = &[
 const DETECTION_SEEDS: u64 = 5;
 /// The duration of the runs in which other workloads must not find it.
 const OTHERS_DURATION: Duration = Duration::from_secs(30);
-/// The number of seeds in which other workloads must not find it: `TRIBUNAL_SEEDS`, or 1.
+/// The number of seeds in which other workloads must not find it: `TRIBUNAL_SEEDS`, or as many as it takes to find a bug.
 fn others_seeds() -> u64 {
-    std::env::var("TRIBUNAL_SEEDS").map_or(1, |seeds| seeds.parse().expect("TRIBUNAL_SEEDS is a number"))
+    std::env::var("TRIBUNAL_SEEDS")
+        .map_or(DETECTION_SEEDS, |seeds| seeds.parse().expect("TRIBUNAL_SEEDS is a number"))
 }
 
 impl DetectedBug {
+    /// Returns all workloads that find the bug.
+    pub fn workloads(&self) -> impl Iterator<Item = &'static str> {
+        let others = self.others.into_iter().flat_map(|(others, _)| others.iter().copied());
+        [self.workload].into_iter().chain(others)
+    }
+
     fn protocol(&self) -> &'static catalog::ProtocolInfo {
         lookup(self.bug.protocols()[0]).expect("every bug has a protocol")
     }
@@ -164,15 +171,11 @@ fn every_workload_has_a_bug_that_it_finds() {
 }
 
 #[test]
-fn each_bug_is_found_by_all_listed_workloads() {
-    let others_of = |detected: &'static DetectedBug| {
-        detected.others.into_iter().flat_map(|(others, _)| others.iter().copied())
-    };
-    let workloads_for =
-        |detected: &'static DetectedBug| [detected.workload].into_iter().chain(others_of(detected));
+#[ignore = "soak: searches several seeds for each bug"]
+fn soak_each_bug_is_found_by_all_listed_workloads() {
     let pairs = DETECTED_BUGS
         .iter()
-        .flat_map(|detected| workloads_for(detected).map(move |workload| (detected, workload)));
+        .flat_map(|detected| detected.workloads().map(move |workload| (detected, workload)));
     let pairs: Vec<(&DetectedBug, &str)> = pairs.collect();
     each_seed(0..pairs.len() as u64, |number| {
         let (detected, workload) = pairs[number as usize];
@@ -181,7 +184,8 @@ fn each_bug_is_found_by_all_listed_workloads() {
 }
 
 #[test]
-fn no_other_workload_finds_a_bug_listed_for_one() {
+#[ignore = "soak: runs every workload against each bug"]
+fn soak_no_other_workload_finds_a_bug_listed_for_one() {
     let only = DETECTED_BUGS.iter().filter(|detected| detected.others.is_none());
     let pairs =
         only.flat_map(|detected| detected.other_workloads().map(move |workload| (detected, workload)));

@@ -1,6 +1,5 @@
-//! Power cuts and disk faults under real processes. The tests are skipped where lossy disks cannot be mounted.
+//! Power cuts and disk faults under real processes.
 
-use crate::test_program::reserve_machine;
 use cluster::{Cluster, ClusterEvent};
 use history::{
     Call, DiskFault, Fault, FaultKind, FileCorruption, Injection, Key, NodeId, Outcome, ProcessId, Reply,
@@ -11,6 +10,9 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
+
+/// The least number of acknowledged writes between two faults, however slow the machine is.
+const MIN_WRITES: u32 = 20;
 
 /// A cluster of three real nodes on lossy disks, with one client.
 struct TestCluster {
@@ -26,13 +28,7 @@ struct TestCluster {
 }
 
 impl TestCluster {
-    /// Returns `None` and reports the test as skipped if lossy disks cannot be mounted.
-    fn new(test: &str, bug: Option<&str>) -> Option<TestCluster> {
-        if let Err(why) = linux::disk::check_support() {
-            assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: {why}");
-            println!("skipped: {test}: {why}");
-            return None;
-        }
+    fn new(bug: Option<&str>) -> TestCluster {
         let directory = TempDir::new().expect("there is a temporary directory");
         let program = Path::new(env!("CARGO_BIN_EXE_tribunal"));
         let system = systems::adapter_by_name("raft", program, bug, false).expect("there is Raft");
@@ -40,7 +36,7 @@ impl TestCluster {
         let mut cluster = LocalCluster::new(system, 3, home, 7).with_lossy_disks();
         cluster.start().expect("it starts");
         let (next, acknowledged, count, exits) = (1, 0, 0, Vec::new());
-        Some(TestCluster { cluster, process: 0, next, acknowledged, count, exits, directory })
+        TestCluster { cluster, process: 0, next, acknowledged, count, exits, directory }
     }
 
     fn invoke(&mut self, call: &Call) -> Outcome {
@@ -100,10 +96,11 @@ impl TestCluster {
         }
     }
 
-    /// Writes increasing numbers for this time.
+    /// Writes increasing numbers for this time, and until [`MIN_WRITES`] of them are acknowledged.
     fn write_for(&mut self, long: Duration) {
-        let until = self.cluster.now() + long;
-        while self.cluster.now() < until {
+        let (until, count) = (self.cluster.now() + long, self.count + MIN_WRITES);
+        while self.cluster.now() < until || self.count < count {
+            assert!(self.cluster.now() < until + Duration::from_secs(120), "the cluster accepts no writes");
             self.begin_write(self.leader());
             self.await_write();
         }
@@ -118,10 +115,7 @@ impl TestCluster {
 
     /// Returns the leader after it has served a write.
     fn settled_leader(&mut self) -> NodeId {
-        let before = self.count;
-        while self.count == before {
-            self.write_for(Duration::from_millis(100));
-        }
+        self.write_for(Duration::ZERO);
         self.leader()
     }
 
@@ -153,8 +147,8 @@ impl TestCluster {
 
 /// Repeatedly cuts the power of all nodes. Returns the number of acknowledged writes, and the first lost write or
 /// refused log.
-fn power_cuts(test: &str, bug: Option<&str>, cycles: u32) -> Option<(u32, Option<String>)> {
-    let mut test_cluster = TestCluster::new(test, bug)?;
+fn power_cuts(bug: Option<&str>, cycles: u32) -> (u32, Option<String>) {
+    let mut test_cluster = TestCluster::new(bug);
     for cycle in 1..=cycles {
         test_cluster.write_for(Duration::from_millis(400));
         // One write is in progress during the power cut.
@@ -175,44 +169,44 @@ fn power_cuts(test: &str, bug: Option<&str>, cycles: u32) -> Option<(u32, Option
             // log.
             let count = test_cluster.count;
             test_cluster.end();
-            return Some((count, Some(format!("{started}, after {evidence}"))));
+            return (count, Some(format!("{started}, after {evidence}")));
         }
         let (found, acknowledged) = (test_cluster.read(), test_cluster.acknowledged);
-        println!("{test}, cut {cycle}: {evidence}; {acknowledged} was acknowledged and {found} found");
+        println!("cut {cycle}: {evidence}; {acknowledged} was acknowledged and {found} found");
         if found < acknowledged {
             let explanation = format!("{acknowledged} was acknowledged and only {found} found: {evidence}");
             let count = test_cluster.count;
             test_cluster.end();
-            return Some((count, Some(explanation)));
+            return (count, Some(explanation));
         }
     }
     assert_eq!(test_cluster.exits, Vec::<String>::new());
     let count = test_cluster.count;
     test_cluster.end();
-    Some((count, None))
+    (count, None)
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn nodes_that_sync_keep_acknowledged_writes_after_a_power_cut() {
-    let _alone = reserve_machine();
-    let Some((acknowledged, lost)) = power_cuts("correct", None, 6) else { return };
+    let (acknowledged, lost) = power_cuts(None, 6);
     assert_eq!(lost, None);
-    assert!(acknowledged > 100, "only {acknowledged} writes were acknowledged");
+    assert!(acknowledged >= 6 * MIN_WRITES, "only {acknowledged} writes were acknowledged");
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn nodes_that_do_not_sync_lose_acknowledged_writes_after_a_power_cut() {
-    let _alone = reserve_machine();
     for bug in ["no-sync", "log-not-persisted"] {
-        let Some((_, lost)) = power_cuts(bug, Some(bug), 6) else { return };
+        let (_, lost) = power_cuts(Some(bug), 6);
         println!("{bug}: {}", lost.expect("acknowledged writes are lost"));
     }
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn nodes_that_do_not_sync_keep_acknowledged_writes_after_a_kill() {
-    let _alone = reserve_machine();
-    let Some(mut test_cluster) = TestCluster::new("kills", Some("no-sync")) else { return };
+    let mut test_cluster = TestCluster::new(Some("no-sync"));
     for _ in 0..3 {
         test_cluster.write_for(Duration::from_millis(300));
         test_cluster.installed(Fault::Kill { nodes: NodeId::all(3) });
@@ -224,10 +218,10 @@ fn nodes_that_do_not_sync_keep_acknowledged_writes_after_a_kill() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn terminated_nodes_exit_cleanly_and_lose_nothing() {
-    let _alone = reserve_machine();
     // Even with `no-sync`: data written to the kernel survives the process.
-    let Some(mut test_cluster) = TestCluster::new("terminations", Some("no-sync")) else { return };
+    let mut test_cluster = TestCluster::new(Some("no-sync"));
     test_cluster.write_for(Duration::from_millis(300));
     let leader = test_cluster.settled_leader();
     let ended = test_cluster.installed(Fault::Terminate { nodes: vec![leader] });
@@ -250,13 +244,11 @@ fn terminated_nodes_exit_cleanly_and_lose_nothing() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn the_effect_of_a_power_cut_on_unsynced_data_can_be_chosen() {
-    let _alone = reserve_machine();
     for unsynced in [Unsynced::Lost, Unsynced::Torn] {
         // A node that never syncs has many unsynced bytes.
-        let Some(mut test_cluster) = TestCluster::new("kinds of power cuts", Some("no-sync")) else {
-            return;
-        };
+        let mut test_cluster = TestCluster::new(Some("no-sync"));
         test_cluster.write_for(Duration::from_millis(600));
         let text = test_cluster.installed(Fault::Crash { nodes: NodeId::all(3), unsynced: Some(unsynced) });
         let torn = unsynced == Unsynced::Torn;
@@ -269,9 +261,9 @@ fn the_effect_of_a_power_cut_on_unsynced_data_can_be_chosen() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_node_exits_on_disk_errors_and_restarts_after_the_repair() {
-    let _alone = reserve_machine();
-    let Some(mut test_cluster) = TestCluster::new("disk faults", None) else { return };
+    let mut test_cluster = TestCluster::new(None);
     test_cluster.write_for(Duration::from_millis(300));
     for illness in [DiskFault::SyncErrors, DiskFault::WriteErrors, DiskFault::Full] {
         let (leader, deadline) =
@@ -309,9 +301,9 @@ fn a_node_exits_on_disk_errors_and_restarts_after_the_repair() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_flipped_bit_is_detected_and_lost_data_is_replicated_again() {
-    let _alone = reserve_machine();
-    let Some(mut test_cluster) = TestCluster::new("damage", None) else { return };
+    let mut test_cluster = TestCluster::new(None);
     test_cluster.write_for(Duration::from_millis(600));
     let leader = test_cluster.settled_leader();
     let follower = NodeId::all(3).into_iter().find(|node| *node != leader).expect("there are three");
@@ -346,10 +338,13 @@ fn a_flipped_bit_is_detected_and_lost_data_is_replicated_again() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_node_with_a_damaged_log_stays_down_and_the_others_continue() {
-    let _alone = reserve_machine();
-    let Some(mut test_cluster) = TestCluster::new("rot", None) else { return };
-    test_cluster.write_for(Duration::from_secs(2));
+    let mut test_cluster = TestCluster::new(None);
+    // Damage in the middle needs a log of 4 KiB.
+    while test_cluster.count < 200 {
+        test_cluster.write_for(Duration::ZERO);
+    }
     let leader = test_cluster.settled_leader();
     let rot = Fault::Damage { nodes: vec![leader], damage: FileCorruption::Rot { file: None } };
     let damaged = test_cluster.installed(rot);

@@ -98,7 +98,7 @@ const OPTIONAL: [Edge; 4] =
     [Edge::EmptyTransaction, Edge::SameAccount, Edge::NegativeAmount, Edge::RepeatedRelease];
 
 fn found(entry: &WorkloadInfo, all_edges: bool) -> BTreeSet<Edge> {
-    let time_limit = Duration::from_secs(60);
+    let time_limit = Duration::from_secs(tiers::scaled(15, 60));
     let settings = Settings { rate: Some(200.0), time_limit, all_edges, ..Settings::default() };
     let (mut store, mut finder) = (Store::default(), Finder::default());
     run_on(entry, settings, ServiceProfile::PERFECT, 1, &mut |call_id, call, at| {

@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
 use crate::simulated::each_seed;
-use crate::test_program::{reserve_machine, run};
+use crate::test_program::{latest_digest, run};
 use checkers::Verdict;
 use cluster::Abilities;
 use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, LinkFault, Phase, Time};
@@ -23,16 +23,21 @@ fn fault_specs(list: &str) -> Vec<FaultSpec> {
         .unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A run of twenty seconds with these faults.
+/// A short run with these faults.
 fn trial(nemesis: Vec<FaultSpec>, seed: u64) -> Trial {
-    let (time, interval) = (Duration::from_secs(20), Duration::from_secs(2));
-    Trial { nemesis, time, interval, ..Trial::new(seed) }
+    let interval = Duration::from_millis(tiers::scaled(800, 2_000));
+    let time = 10 * interval;
+    Trial { nemesis, time, interval, rate: tiers::scaled(80.0, 200.0), ..Trial::new(seed) }
 }
 
-/// Runs a test twice and compares the digests.
-fn run_twice(trial: &Trial) -> Result<TrialResult, String> {
+/// Runs a test. The soak tier runs it twice, and compares the digests.
+fn run_trial(trial: &Trial) -> Result<TrialResult, String> {
     let run = || trial.run().map_err(|error| error.to_string());
-    let (first, second) = (run()?, run()?);
+    let first = run()?;
+    if !tiers::is_soak() {
+        return Ok(first);
+    }
+    let second = run()?;
     let digests = [first.history.digest(), second.history.digest()];
     if digests[0] != digests[1] {
         return Err(format!("digest {}, then {}", digests[0], digests[1]));
@@ -76,7 +81,7 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
     each_seed(0..lists.len() as u64, |at| {
         let list = &lists[at as usize];
         let trial = trial(fault_specs(list), 1000 + at);
-        let outcome = run_twice(&trial).map_err(|error| format!("{list}: {error}"))?;
+        let outcome = run_trial(&trial).map_err(|error| format!("{list}: {error}"))?;
         check_valid(&trial, &outcome).map_err(|error| format!("{list}: {error}"))
     });
 }
@@ -84,23 +89,25 @@ fn correct_raft_is_valid_under_every_fault_variant_and_trigger() {
 #[test]
 fn swarms_differ_repeat_and_are_valid() {
     let mixes = std::sync::Mutex::new(BTreeSet::new());
-    each_seed(1..=30, |seed| {
+    let seeds = tiers::scaled(2, 30);
+    each_seed(1..=seeds, |seed| {
         let rng = history::Rng::new(seed);
         let all = nemesis::NemesisSpec::new(fault_specs("all"), Duration::ZERO);
         let nemesis = ::nemesis::swarm(all, &[], &rng).fault_specs;
         mixes.lock().unwrap().insert(nemesis.iter().map(FaultSpec::to_string).collect::<Vec<_>>());
         let trial = Trial { nodes: nemesis::swarm_size(&rng), ..trial(nemesis, seed) };
-        let outcome = run_twice(&trial)?;
+        let outcome = run_trial(&trial)?;
         check_valid(&trial, &outcome)
     });
-    assert!(mixes.into_inner().unwrap().len() > 20);
+    assert!(mixes.into_inner().unwrap().len() as u64 > seeds * 2 / 3);
 }
 
 #[test]
 fn a_new_leader_is_killed_immediately() {
     let mut killed = 0;
-    for seed in 1..=5 {
-        let outcome = run_twice(&trial(fault_specs("kill@new-leader"), seed)).unwrap();
+    let seeds = tiers::scaled(1, 5);
+    for seed in 1..=seeds {
+        let outcome = run_trial(&trial(fault_specs("kill@new-leader"), seed)).unwrap();
         let entries = outcome.history.entries();
         for (at, entry) in entries.iter().enumerate() {
             let Event::Noticed { moment: AwaitedEvent::NewLeader, node } = entry.event else { continue };
@@ -114,16 +121,17 @@ fn a_new_leader_is_killed_immediately() {
             killed += 1;
         }
     }
-    assert!(killed >= 10, "only {killed} new leaders were killed in 100 s");
+    assert!(killed >= 2 * seeds, "only {killed} new leaders were killed in {seeds} runs");
 }
 
 #[test]
 fn a_node_is_stopped_when_it_receives_the_awaited_message() {
     let trial = Trial {
         compaction: Compaction { every: 20, keep: 5, chunk: 1024 },
+        time: Duration::from_secs(16),
         ..trial(fault_specs("partition,crash@received:install"), 2)
     };
-    let outcome = run_twice(&trial).unwrap();
+    let outcome = run_trial(&trial).unwrap();
     check_valid(&trial, &outcome).unwrap();
     let entries = outcome.history.entries();
     let install = AwaitedEvent::Received("install".parse().unwrap());
@@ -142,8 +150,8 @@ fn a_node_is_stopped_when_it_receives_the_awaited_message() {
 #[test]
 fn the_final_state_is_read_from_nodes_that_run() {
     let mut down = 0;
-    for seed in 1..=5 {
-        let outcome = run_twice(&trial(fault_specs("damage:rot"), seed)).unwrap();
+    for seed in 1..=tiers::scaled(1, 5) {
+        let outcome = run_trial(&trial(fault_specs("damage:rot"), seed)).unwrap();
         down += outcome
             .history
             .entries()
@@ -163,7 +171,7 @@ fn the_final_state_is_read_from_nodes_that_run() {
 
 #[test]
 fn clock_strobes_and_crash_loops_repeat_on_the_same_node() {
-    let outcome = run_twice(&trial(fault_specs("clock:strobe:one,kill:loop:one"), 3)).unwrap();
+    let outcome = run_trial(&trial(fault_specs("clock:strobe:one,kill:loop:one"), 3)).unwrap();
     let seen = |word: &str| {
         let has_word = |event: &Event| match event {
             Event::Injected { result, .. } => result.to_string().contains(word),
@@ -192,11 +200,6 @@ fn follow_plan(target: &str, store: &Path) {
     fs::write(&plan, PLAN).unwrap();
     let args = ["test", "raft", "--on", target, "--time-limit", "5500ms", "--rate", "300", "--plan"];
     let ended = run(&[&args[..], &[plan.to_str().unwrap()]].concat(), store);
-    if target == "netns" && ended.code == Some(254) && ended.err.contains("cannot run on netns") {
-        assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: {}", ended.transcript());
-        println!("skipped: {}", ended.err.trim());
-        return;
-    }
     assert_eq!(ended.code, Some(0), "{target}: {}", ended.transcript());
     let verdict = fs::read(store.join("latest/verdict.json")).unwrap();
     let verdict: Value = serde_json::from_slice(&verdict).unwrap();
@@ -224,16 +227,15 @@ fn follow_plan(target: &str, store: &Path) {
 }
 
 #[test]
-fn a_plan_is_followed_on_simulated_and_real_nodes() {
-    let _alone = reserve_machine();
-    for target in ["sim", "local", "netns"] {
-        if let ("local" | "netns", Err(why)) = (target, linux::clock::check_support()) {
-            assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: {why}");
-            println!("skipped: {why}");
-            continue;
-        }
-        let store = TempDir::new().unwrap();
-        follow_plan(target, store.path());
+fn a_plan_is_followed_on_simulated_nodes() {
+    follow_plan("sim", TempDir::new().unwrap().path());
+}
+
+#[test]
+#[ignore = "real: needs network namespaces and the right to trace processes"]
+fn a_plan_is_followed_on_real_nodes() {
+    for target in ["local", "netns"] {
+        follow_plan(target, TempDir::new().unwrap().path());
     }
 }
 
@@ -260,28 +262,34 @@ fn runs_with_a_swarm_or_a_nemesis_file_can_be_reproduced() {
     let file = store.path().join("nemesis.toml");
     fs::write(&file, "lasting = \"1s\"\n[[fault]]\nkind = \"kill\"\nhow = \"loop\"\n").unwrap();
     let file = file.to_str().unwrap();
-    let digest = |text: &str| text.split("digest ").nth(1).expect("a digest is printed")[..32].to_owned();
     for (args, text) in
         [(&["--swarm"][..], "swarm: this seed injects"), (&["--nemesis-file", file], "faults:     kill")]
     {
-        let always = ["test", "raft", "--on", "sim", "--seed", "5", "--time-limit", "10s"];
+        let always = ["test", "raft", "--on", "sim", "--seed", "5", "--time-limit", "4s"];
         let ended = run(&[&always[..], args].concat(), store.path());
         assert!(ended.out.contains(text), "{}", ended.transcript());
         let again = ended.out.lines().find_map(|line| line.strip_prefix("reproduce:  tribunal ")).unwrap();
+        let digest = latest_digest(store.path());
         let again = run(&again.split_whitespace().collect::<Vec<_>>(), store.path());
-        assert!(digest(&again.out) == digest(&ended.out), "{}", again.transcript());
+        assert_eq!((again.code, latest_digest(store.path())), (ended.code, digest), "{}", again.transcript());
     }
 }
 
 /// A node that cannot send votes can still lead; a node that cannot send entries cannot commit.
 #[test]
 fn only_messages_of_the_chosen_kind_are_lost() {
-    let _alone = reserve_machine();
     let done_after = |only: &str| {
         let trouble = LinkFault { loss: 1000, only: Some(only.parse().unwrap()), ..LinkFault::default() };
         let at = Time::from_secs(5);
         let plan = Plan(vec![PlanStep::at(at, Intent::Packets { of: Selector::All, trouble })]);
-        let outcome = Trial { plan: Some(plan), ..trial(fault_specs("packets"), 1) }.run().unwrap();
+        let outcome = Trial {
+            plan: Some(plan),
+            time: Duration::from_secs(12),
+            rate: 200.0,
+            ..trial(fault_specs("packets"), 1)
+        }
+        .run()
+        .unwrap();
         let entries = outcome.history.entries();
         let end = outcome.history.began(Phase::Final).unwrap_or(Time(u64::MAX));
         let text = entries.iter().find_map(|entry| match &entry.event {

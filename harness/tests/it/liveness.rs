@@ -20,7 +20,7 @@ const END: Duration = Duration::from_secs(20);
 
 /// Injects all faults that the protocol tolerates, repairs them, then kills these nodes for good.
 fn test_with_final_kill(protocol: &'static str, seed: u64, killed: Selector) -> Trial {
-    let trial = Trial { time: END, ..Trial::of(protocol, seed) };
+    let trial = Trial { time: END, rate: tiers::scaled(40.0, 200.0), ..Trial::of(protocol, seed) };
     // A majority refers to five nodes.
     let nemesis = trial.nemesis.iter().filter(|fault| fault.kind != FaultKind::Members).cloned().collect();
     let trial = Trial { nemesis, ..trial };
@@ -48,7 +48,7 @@ fn longest_outage(history: &History) -> Duration {
 #[test]
 fn a_majority_makes_progress_within_five_seconds() {
     let runs: Vec<(&str, u64)> =
-        QUORUMS.iter().flat_map(|protocol| (1..=6).map(|seed| (*protocol, seed))).collect();
+        QUORUMS.iter().flat_map(|protocol| (1..=tiers::scaled(1, 6)).map(|seed| (*protocol, seed))).collect();
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, seed) = runs[number as usize];
         let outcome = test_with_final_kill(protocol, seed, Selector::Minority)

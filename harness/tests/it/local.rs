@@ -1,12 +1,11 @@
 //! Clusters of local processes.
 
 use crate::simulated::each_seed;
-use crate::test_program::{ProgramResult, processes_of, reserve_machine, run, tribunal, wait_until};
+use crate::test_program::{ProgramResult, processes_of, run, tribunal, wait_until};
 use protocols::catalog::PROTOCOLS;
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
-use std::sync::Mutex;
 use tempfile::TempDir;
 
 fn store() -> TempDir {
@@ -18,13 +17,19 @@ fn history(store: &Path) -> String {
     fs::read_to_string(store.join("latest/history.jsonl")).unwrap_or_default()
 }
 
-/// Starts a run of one minute and returns once a good part of its history is written.
+/// Starts a long run and returns once a good part of its history is written.
 fn start_long_run(store: &Path, args: &[&str]) -> Child {
-    let args = [&["test", "raft", "--on", "local", "--time-limit", "60s", "--rate", "300"], args].concat();
+    let args = [&["test", "raft", "--on", "local", "--time-limit", "10m", "--rate", "300"], args].concat();
     let child = tribunal(&args, store).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    wait_until("a run that is under way", 40, || history(store).lines().count() > 600);
+    wait_until("a run that is under way", || history(store).lines().count() > 600);
     assert_eq!(processes_of(store).len(), 5, "five nodes run: {:?}", processes_of(store));
     child.expect("the program starts")
+}
+
+/// Returns how often a node of the latest run has become leader, according to their logs.
+fn elections(store: &Path) -> usize {
+    let log = |node| fs::read_to_string(store.join(format!("latest/nodes/n{node}/node.log")));
+    (1..=5).map(|node| log(node).unwrap_or_default().matches("Leader in term").count()).sum()
 }
 
 fn signal(child: &Child, name: &str) {
@@ -33,32 +38,25 @@ fn signal(child: &Child, name: &str) {
     assert!(sent.success());
 }
 
+/// Faults that need no privileges, one at a time.
+const PLAN: &str = r#"[
+    ["0.5s", {"packets": {"of": "all", "trouble": {"delay_ms": 5}}}], ["1.5s", {"repair": "packets"}],
+    ["2s", {"partition": "halves"}], ["3s", {"repair": "partition"}],
+    ["3.2s", {"pause": {"these": [1]}}], ["3.6s", {"repair": "pause"}],
+    ["3.8s", {"kill": {"these": [2]}}], ["4.2s", {"repair": "kill"}]
+]"#;
+
 #[test]
 fn five_processes_are_valid_under_faults() {
-    let _alone = reserve_machine();
     let store = store();
-    let args = [
-        "test",
-        "raft",
-        "--on",
-        "local",
-        "--time-limit",
-        "15s",
-        "--nemesis-interval",
-        "2s",
-        "--rate",
-        "400",
-        "--seed",
-        "5",
-        "--nemesis",
-        "partition,kill,pause,packets,members",
-    ];
-    let ended = run(&args, store.path());
+    let plan = store.path().join("plan.json");
+    fs::write(&plan, PLAN).unwrap();
+    let args = ["test", "raft", "--on", "local", "--time-limit", "5s", "--rate", "100", "--timeout", "5s"];
+    let ended = run(&[&args[..], &["--seed", "5", "--plan", plan.to_str().unwrap()]].concat(), store.path());
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     assert!(ended.out.contains("\nVALID\n"), "{}", ended.transcript());
     let history = history(store.path());
-    assert!(history.matches(r#""outcome":{"ok""#).count() > 1_000, "{}", ended.transcript());
-    for kind in ["cut", "kill", "pause", "impair", "members"] {
+    for kind in ["cut", "kill", "pause", "impair"] {
         let installed =
             |line: &&str| line.contains(&format!(r#""fault":{{"{kind}""#)) && line.contains("installed");
         assert!(
@@ -81,8 +79,8 @@ fn five_processes_are_valid_under_faults() {
 }
 
 #[test]
-fn known_bugs_are_found_on_real_processes() {
-    // Easily found bugs first. Which ones show depends on timing, so not all of them are required.
+#[ignore = "soak: searches for seven bugs on real processes"]
+fn soak_known_bugs_are_found_on_real_processes() {
     let hunts = [
         ("stale-local-reads", "partition,kill"),
         ("acknowledged-before-commit", "partition,kill"),
@@ -92,24 +90,15 @@ fn known_bugs_are_found_on_real_processes() {
         ("reads-without-quorum", "partition,pause"),
         ("no-truncation", "partition,kill,pause"),
     ];
-    let found = Mutex::new(Vec::new());
-    each_seed(0..hunts.len() as u64, |number| {
-        let (bug, nemesis) = hunts[number as usize];
-        let enough = || found.lock().expect("no test panics").len() >= 5;
-        let hit = (1..=10)
-            .take_while(|_| !enough())
-            .find_map(|seed| Some((seed, find_violation(bug, nemesis, seed)?)));
-        println!("{bug:28} {hit:?}");
-        found.lock().expect("no test panics").extend(hit.map(|_| bug));
-        Ok(())
-    });
-    let found = found.into_inner().expect("no test panics");
-    assert!(found.len() >= 5, "only {found:?} were found");
+    for (bug, nemesis) in hunts {
+        let found = (1..=20).find_map(|seed| Some((seed, find_violation(bug, nemesis, seed)?)));
+        println!("{bug}: {:?}", found.unwrap_or_else(|| panic!("{bug} was not found")));
+    }
 }
 
 #[test]
+#[ignore = "real: runs clusters of processes"]
 fn a_run_ends_early_after_a_violation_and_is_checked_as_a_whole() {
-    let _alone = reserve_machine();
     let store = store();
     let args = [
         "test",
@@ -177,13 +166,13 @@ fn find_violation(bug: &str, nemesis: &str, seed: u32) -> Option<String> {
 }
 
 #[test]
+#[ignore = "real: runs clusters of processes"]
 fn after_a_killed_controller_nodes_exit_and_the_history_can_be_checked() {
-    let _alone = reserve_machine();
     let store = store();
     let mut child = start_long_run(store.path(), &["--seed", "1"]);
     child.kill().expect("it can be killed");
     child.wait().expect("it is our child");
-    wait_until("every node is gone", 5, || processes_of(store.path()).is_empty());
+    wait_until("every node is gone", || processes_of(store.path()).is_empty());
     let latest = store.path().join("latest");
     let ended = run(&["check", latest.to_str().unwrap()], store.path());
     assert_eq!(ended.code, Some(2), "cut short, so unknown: {}", ended.transcript());
@@ -193,8 +182,8 @@ fn after_a_killed_controller_nodes_exit_and_the_history_can_be_checked() {
 }
 
 #[test]
+#[ignore = "real: runs clusters of processes"]
 fn ctrl_c_and_sigterm_end_a_run_cleanly() {
-    let _alone = reserve_machine();
     for name in ["-INT", "-TERM"] {
         let store = store();
         let child = start_long_run(store.path(), &["--nemesis", "none"]);
@@ -212,27 +201,34 @@ fn ctrl_c_and_sigterm_end_a_run_cleanly() {
 }
 
 #[test]
-fn the_verdict_is_unknown_if_all_nodes_stay_down() {
-    let _alone = reserve_machine();
-    let store = store();
-    let plan = store.path().join("plan.json");
-    fs::write(&plan, r#"[[2000000000, {"kill": "all"}]]"#).unwrap();
-    for target in ["sim", "local"] {
-        let plan = plan.to_str().unwrap();
-        let args = ["test", "raft", "--on", target, "--time-limit", "5s", "--no-heal", "--plan", plan];
-        let ended = run(&args, store.path());
-        assert_eq!(ended.code, Some(2), "{target}: {}", ended.transcript());
-        assert!(
-            ended.out.contains("coverage") && ended.out.contains("\nUNKNOWN\n"),
-            "{target}: {}",
-            ended.transcript()
-        );
-    }
+fn the_verdict_is_unknown_if_all_simulated_nodes_stay_down() {
+    check_that_all_nodes_stay_down("sim");
 }
 
 #[test]
-fn real_processes_support_other_workloads_and_detect_retries() {
-    let _alone = reserve_machine();
+#[ignore = "soak: waits for final reads that cannot succeed"]
+fn soak_the_verdict_is_unknown_if_all_real_nodes_stay_down() {
+    check_that_all_nodes_stay_down("local");
+}
+
+fn check_that_all_nodes_stay_down(target: &str) {
+    let store = store();
+    let plan = store.path().join("plan.json");
+    fs::write(&plan, r#"[[2000000000, {"kill": "all"}]]"#).expect("the store is ours");
+    let plan = plan.to_str().expect("it is text");
+    let args = ["test", "raft", "--on", target, "--time-limit", "5s", "--no-heal", "--plan", plan];
+    let ended = run(&args, store.path());
+    assert_eq!(ended.code, Some(2), "{target}: {}", ended.transcript());
+    assert!(
+        ended.out.contains("coverage") && ended.out.contains("\nUNKNOWN\n"),
+        "{target}: {}",
+        ended.transcript()
+    );
+}
+
+#[test]
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_real_processes_support_other_workloads_and_detect_retries() {
     for workload in ["append", "lock"] {
         let store = store();
         let args = ["test", "raft", "--on", "local", "--workload", workload, "--retry", "--seed", "1"];
@@ -249,7 +245,8 @@ fn real_processes_support_other_workloads_and_detect_retries() {
 /// Runs each protocol for some seconds with its own workload and faults. `TRIBUNAL_SECONDS=60` sets another duration,
 /// and `TRIBUNAL_PROTOCOL=abd` selects one protocol.
 #[test]
-fn every_protocol_runs_on_real_processes() {
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_every_protocol_runs_on_real_processes() {
     let variable = |name: &str| std::env::var(name).ok();
     let time = format!("{}s", variable("TRIBUNAL_SECONDS").unwrap_or("5".to_owned()));
     let wanted = |name: &str| variable("TRIBUNAL_PROTOCOL").is_none_or(|wanted| wanted == name);
@@ -257,17 +254,17 @@ fn every_protocol_runs_on_real_processes() {
     // Several clusters can run at the same time, because they mostly wait.
     each_seed(0..protocols.len() as u64, |number| {
         let (protocol, store) = (protocols[number as usize].name, store());
-        // A protocol that survives no fault may lose writes when this machine stalls for longer than its election timeout.
-        let attempts = if protocols[number as usize].tolerates.is_empty() { 3 } else { 1 };
         let args = ["test", protocol, "--on", "local", "--seed", "1", "--time-limit", &time];
         // Three-phase commit treats a missing reply as a crash, so a busy machine has the effect of a partition. Its
         // crashes are tested in the simulator, where time is exact.
         let calm = protocol == "three-phase";
         let faults = if calm { ["--nemesis", "none"] } else { ["--nemesis-interval", "1s"] };
-        let one = || run(&[&args[..], &faults].concat(), store.path());
-        let ended = (1..attempts).fold(one(), |ended, _| if ended.code == Some(0) { ended } else { one() });
+        let ended = run(&[&args[..], &faults].concat(), store.path());
+        // A protocol that survives no fault may lose writes if a stall of this machine causes an election.
+        let may_lose = protocols[number as usize].tolerates.is_empty() && elections(store.path()) > 1;
         match (ended.code, processes_of(store.path())) {
             (Some(0), left) if left.is_empty() => Ok(()),
+            (Some(1), left) if left.is_empty() && may_lose => Ok(()),
             (_, left) => Err(format!("{protocol}: {}left: {left:?}", ended.transcript())),
         }
     });

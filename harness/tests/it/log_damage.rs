@@ -10,15 +10,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tribunal::trial::Trial;
 
-/// The number of runs of each protocol.
-const SEEDS: u64 = 30;
-
 fn damaged_logs(protocol: &'static str, seed: u64) -> Trial {
     let rot = FaultSpec { variant: Some(FaultVariant::Rot), ..FaultSpec::from(FaultKind::Damage) };
     let nemesis = vec![FaultKind::Partition.into(), FaultKind::Kill.into(), rot];
     // Both rare and frequent faults.
     let interval = Duration::from_millis(if seed.is_multiple_of(2) { 500 } else { 3_000 });
-    Trial { nemesis, interval, time: Duration::from_secs(30), ..Trial::of(protocol, seed) }
+    Trial {
+        nemesis,
+        interval,
+        time: Duration::from_secs(30),
+        rate: tiers::scaled(40.0, 200.0),
+        ..Trial::of(protocol, seed)
+    }
 }
 
 /// Returns the nodes that refused to start because of a damaged log.
@@ -33,8 +36,9 @@ fn refusing_nodes(history: &History) -> BTreeSet<NodeId> {
 #[test]
 fn damaged_logs_on_a_minority_stop_only_these_nodes() {
     let text = |entry: &&protocols::catalog::ProtocolInfo| entry.tolerates.contains(&"damage:rot");
+    let seeds = tiers::scaled(1, 30);
     let runs: Vec<(&str, u64)> =
-        PROTOCOLS.iter().filter(text).flat_map(|entry| (1..=SEEDS).map(|seed| (entry.name, seed))).collect();
+        PROTOCOLS.iter().filter(text).flat_map(|entry| (1..=seeds).map(|seed| (entry.name, seed))).collect();
     let (one, two) = (AtomicUsize::new(0), AtomicUsize::new(0));
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, seed) = runs[number as usize];
@@ -63,5 +67,5 @@ fn damaged_logs_on_a_minority_stop_only_these_nodes() {
     });
     let (one, two) = (one.into_inner(), two.into_inner());
     println!("of {} runs one node refused its log in {one}, two in {two}", runs.len());
-    assert!(runs.len() >= 6 * SEEDS as usize && two > one);
+    assert!(runs.len() >= 6 * seeds as usize && two > one);
 }

@@ -1,4 +1,4 @@
-//! The integration tests.
+//! The integration tests of all tiers. CONTRIBUTING.md explains the tiers.
 
 mod agents;
 mod bench;
@@ -15,6 +15,7 @@ mod disks;
 mod edges;
 mod faults;
 mod formats;
+mod golden;
 mod inventory;
 mod journal;
 mod liveness;
@@ -33,7 +34,9 @@ mod runs;
 mod serve;
 mod simulated;
 mod ssh_hosts;
+mod stale_read;
 mod store;
+mod stored_seeds;
 mod sweep;
 mod system_targets;
 mod systems;

@@ -49,7 +49,9 @@ fn check(directory: &TempDir, name: &str, format: &str) -> (Option<i32>, String,
     let mut peak = 0;
     while child.try_wait().expect("it is ours").is_none() {
         let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        // Until its `exec` is complete, the child has the name and the memory of this process.
+        let is_program = status.starts_with("Name:\ttribunal\n");
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).filter(|_| is_program);
         let kib = line.and_then(|line| line.trim().trim_end_matches(" kB").parse().ok());
         peak = peak.max(kib.unwrap_or(0));
         std::thread::sleep(Duration::from_millis(2));
@@ -91,8 +93,8 @@ fn damaged_files_are_refused_with_position_and_reason() {
         let excused = format == Format::Dbcop || text.contains("cut off");
         assert!(code == Some(254) || excused, "{name}: {text}");
         for cut in 1..whole.len() {
-            // Every fifth position, and every one at the end; each run takes some milliseconds.
-            if cut % 5 == 0 || cut + 5 > whole.len() {
+            // Some positions, and every one at the end; each run takes some milliseconds.
+            if cut % tiers::scaled(25, 5) == 0 || cut + 5 > whole.len() {
                 refused(&directory, "cut", name, &whole[..cut]);
             }
         }
@@ -100,7 +102,8 @@ fn damaged_files_are_refused_with_position_and_reason() {
 }
 
 #[test]
-fn long_lines_and_deep_nesting_stay_within_the_memory_limit() {
+#[ignore = "soak: reads 10 GB"]
+fn soak_long_lines_and_deep_nesting_stay_within_the_memory_limit() {
     let directory = TempDir::new().unwrap();
     for (format, fine, begun) in FORMATS {
         let name = format.name();

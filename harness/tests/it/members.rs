@@ -1,8 +1,7 @@
 //! Membership changes of systems with a definition.
 
-use crate::ssh_hosts::{SshHosts, check_valid, installed, skip};
-use crate::systems::skipped;
-use crate::test_program::{reserve_machine, run};
+use crate::ssh_hosts::{SshHosts, check_valid, installed};
+use crate::test_program::run;
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
@@ -34,8 +33,8 @@ fn write_system(directory: &Path, plan: &str) {
 }
 
 #[test]
-fn a_refused_removal_does_not_block_later_changes() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_a_refused_removal_does_not_block_later_changes() {
     let directory = TempDir::new().expect("there is a temporary directory");
     write_system(directory.path(), REFUSED_REMOVAL);
     let path = |name: &str| directory.path().join(name).display().to_string();
@@ -55,8 +54,8 @@ const REFUSED_REMOVAL_OF_N3: &str = r#"[
 ]"#;
 
 #[test]
-fn a_crash_after_a_refused_removal_is_reported_at_once() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_a_crash_after_a_refused_removal_is_reported_at_once() {
     let directory = TempDir::new().expect("there is a temporary directory");
     write_system(directory.path(), REFUSED_REMOVAL_OF_N3);
     let (program, serve) = (directory.path().join("kv.py"), "ThreadingHTTPServer((host");
@@ -73,8 +72,8 @@ fn a_crash_after_a_refused_removal_is_reported_at_once() {
 }
 
 #[test]
-fn commands_of_a_definition_add_and_remove_nodes() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_commands_of_a_definition_add_and_remove_nodes() {
     let directory = TempDir::new().expect("there is a temporary directory");
     write_system(directory.path(), CHANGES);
     let path = |name: &str| directory.path().join(name).display().to_string();
@@ -101,15 +100,12 @@ fn commands_of_a_definition_add_and_remove_nodes() {
 const REPLACEMENT: &str = r#"[[1, {"fault": {"members": {"join": [4], "leave": [2]}}}]]"#;
 
 #[test]
-fn members_change_on_ssh_hosts() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_members_change_on_ssh_hosts() {
     // The hosts have the files of this machine, except those in /tmp.
     let directory = TempDir::new_in("/var/tmp").expect("it can be written");
     write_system(directory.path(), REPLACEMENT);
-    let hosts = match SshHosts::up(directory.path()) {
-        Ok(hosts) => hosts,
-        Err(why) => return skip("members_change_on_ssh_hosts", &why),
-    };
+    let hosts = SshHosts::up(directory.path());
     let path = |name: &str| directory.path().join(name).display().to_string();
     let store = directory.path().join("store");
     let args =
@@ -121,11 +117,8 @@ fn members_change_on_ssh_hosts() {
 }
 
 #[test]
-fn etcd_keeps_its_guarantees_while_its_members_change() {
-    if skipped("etcd_keeps_its_guarantees_while_its_members_change", "etcd") {
-        return;
-    }
-    let _alone = reserve_machine();
+#[ignore = "soak: runs etcd for half a minute"]
+fn soak_etcd_keeps_its_guarantees_while_its_members_change() {
     let store = TempDir::new().expect("there is a temporary directory");
     let faults = ["--nemesis", "members,kill", "--nemesis-interval", "4s", "--time-limit", "30s"];
     let ended = run(&[&["test", "etcd", "--on", "netns", "--seed", "2"], &faults[..]].concat(), store.path());

@@ -1,6 +1,6 @@
 //! Clusters in network namespaces, as root and as an unprivileged user.
 
-use crate::test_program::{ProgramResult, install, processes_of, reserve_machine};
+use crate::test_program::{ProgramResult, install, processes_of};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
@@ -23,20 +23,6 @@ fn traces(store: &Path) -> Vec<String> {
     links.chain(mounts).chain(processes_of(store)).collect()
 }
 
-/// Returns whether the user can create namespaces; otherwise reports the test as skipped.
-fn namespaces_allowed(test: &str, ended: &ProgramResult) -> bool {
-    let refused = ended.code == Some(254) && ended.err.contains("cannot run on netns");
-    assert!(
-        !refused || std::env::var_os("CI").is_none(),
-        "in CI nothing may be skipped: {}",
-        ended.transcript()
-    );
-    if refused {
-        println!("skipped: {test}: {}", ended.err.trim());
-    }
-    !refused
-}
-
 fn run_with_faults(store: &Path, user: Option<u32>) -> ProgramResult {
     // An unprivileged user may not have access to the build directory.
     let program = store.join("tribunal");
@@ -54,13 +40,9 @@ fn run_with_faults(store: &Path, user: Option<u32>) -> ProgramResult {
     ProgramResult::of(command.output().expect("the program starts"))
 }
 
-fn run_five_namespaces_under_faults(test: &str, user: Option<u32>) {
-    let _alone = reserve_machine();
+fn run_five_namespaces_under_faults(user: Option<u32>) {
     let store = TempDir::new().expect("there is a temporary directory");
     let ended = run_with_faults(store.path(), user);
-    if !namespaces_allowed(test, &ended) {
-        return;
-    }
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     let history =
         fs::read_to_string(store.path().join("runs/latest/history.jsonl")).expect("it was recorded");
@@ -73,11 +55,13 @@ fn run_five_namespaces_under_faults(test: &str, user: Option<u32>) {
 }
 
 #[test]
-fn root_can_test_in_five_namespaces() {
-    run_five_namespaces_under_faults("root_can_test_in_five_namespaces", None);
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_root_can_test_in_five_namespaces() {
+    run_five_namespaces_under_faults(None);
 }
 
 #[test]
+#[ignore = "real: needs root and network namespaces"]
 fn an_unprivileged_user_can_test_in_five_namespaces() {
-    run_five_namespaces_under_faults("an_unprivileged_user_can_test_in_five_namespaces", Some(UNPRIVILEGED));
+    run_five_namespaces_under_faults(Some(UNPRIVILEGED));
 }

@@ -1,7 +1,6 @@
 //! The packages that `scripts/package` makes, each installed outside of the checkout.
 
-use crate::ssh_hosts::skip;
-use crate::test_program::{ProgramResult, reserve_machine};
+use crate::test_program::ProgramResult;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -24,12 +23,9 @@ fn test_raft(program: &Path) {
 }
 
 #[test]
-fn every_package_can_be_installed_and_used_without_a_compiler() {
-    let _alone = reserve_machine();
-    let name = "every_package_can_be_installed_and_used_without_a_compiler";
-    let Some(program) = std::env::var_os("TRIBUNAL_STATIC").map(PathBuf::from) else {
-        return skip(name, "TRIBUNAL_STATIC names no static build (.ci/static)");
-    };
+#[ignore = "soak: compresses the program three times"]
+fn soak_every_package_can_be_installed_and_used_without_a_compiler() {
+    let program = PathBuf::from(std::env::var_os("TRIBUNAL_STATIC").expect("it is set: see .ci/static"));
     let place = TempDir::new().expect("there is a temporary directory");
     let at = place.path();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/package");
@@ -58,6 +54,7 @@ const FOREIGN: (&str, &str, u8) =
 
 /// A header is all that the packages need of the program: its completions and manual pages come from another build.
 #[test]
+#[ignore = "real: needs python3 and dpkg"]
 fn a_program_for_another_processor_is_packed_without_running_it() {
     let place = TempDir::new().expect("there is a temporary directory");
     let at = place.path();

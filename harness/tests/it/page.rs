@@ -1,6 +1,6 @@
 //! The report page in a real browser.
 
-use crate::ssh_hosts::skip;
+use crate::stale_read;
 use crate::test_program::run;
 use serde_json::{Value, json};
 use std::fs;
@@ -9,11 +9,12 @@ use std::process::Command;
 use tempfile::TempDir;
 
 /// Opens a page in Chromium, executes `script`, the body of an asynchronous function, once the page is ready, and returns
-/// its result. `None` if there is no Chromium.
-fn opened(page: &Path, script: &str) -> Option<Value> {
+/// its result.
+fn opened(page: &Path, script: &str) -> Value {
     let chromium = ["chromium", "google-chrome"].into_iter().find(|name| {
         Command::new(name).arg("--version").output().is_ok_and(|output| output.status.success())
-    })?;
+    });
+    let chromium = chromium.expect("there is Chromium");
     let text = fs::read_to_string(page).expect("there is a page");
     let probe = format!(
         "<pre id=\"result\"></pre><script>(async () => {{
@@ -31,6 +32,7 @@ fn opened(page: &Path, script: &str) -> Option<Value> {
             "--headless=new",
             "--no-sandbox",
             "--disable-gpu",
+            "--disable-background-networking",
             "--dump-dom",
             "--virtual-time-budget=20000",
         ])
@@ -44,15 +46,14 @@ fn opened(page: &Path, script: &str) -> Option<Value> {
     let result = result.unwrap_or_else(|| panic!("no result: {}", String::from_utf8_lossy(&output.stderr)));
     let field = format!("r={result}");
     let (_, text) = form_urlencoded::parse(field.as_bytes()).next().expect("it is one field");
-    Some(serde_json::from_str(&text).expect("the script returns JSON"))
+    serde_json::from_str(&text).expect("the script returns JSON")
 }
 
 #[test]
+#[ignore = "real: needs Chromium"]
 fn the_page_opens_at_the_anomaly_and_finds_operations() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let args =
-        ["test", "raft", "--on", "sim", "--seed", "8", "--time-limit", "60s", "--nemesis-interval", "1s"];
-    let ended = run(&[&args[..], &["--bug", "reads-without-quorum"]].concat(), store.path());
+    let ended = run(&stale_read::test(), store.path());
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
     // The read of the first anomaly and its completion, as in "  11177    36.935s  p116 → n2 read k42".
     let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
@@ -78,12 +79,10 @@ fn the_page_opens_at_the_anomaly_and_finds_operations() {
         const details = document.getElementById('details').textContent;
         const marked = document.querySelector('tr.selected').textContent;
         report.filter(report.find('KEY PROCESS'), 'match');
-        return { title: document.querySelector('#anomaly h2').textContent, short: to - from < 1, drawn, details, marked,
+        return { title: document.querySelector('#anomaly h2').textContent, short: to - from < (report.meta.end - report.meta.begin) / 2, drawn, details, marked,
                  hash: location.hash, found: document.getElementById('found').textContent, messages: report.meta.messages > 1000 };";
     let script = script.replace("EVENT", event).replace("KEY", key).replace("PROCESS", process);
-    let Some(found) = opened(&store.path().join("latest/report.html"), &script) else {
-        return skip("the_page_opens_at_the_anomaly_and_finds_operations", "there is no Chromium");
-    };
+    let found = opened(&store.path().join("latest/report.html"), &script);
     let details = format!("{process} → {node}  read {key}\nok {value}");
     assert!(found["details"].as_str().is_some_and(|text| text.starts_with(&details)), "{found}");
     let matching = found["found"].as_str().unwrap_or_default();
@@ -102,6 +101,7 @@ fn the_page_opens_at_the_anomaly_and_finds_operations() {
 }
 
 #[test]
+#[ignore = "real: needs Chromium"]
 fn the_clocks_of_a_long_run_are_drawn() {
     let store = TempDir::new().expect("there is a temporary directory");
     let args = ["test", "raft", "--on", "sim", "--seed", "1", "--time-limit", "3s"];
@@ -118,13 +118,12 @@ fn the_clocks_of_a_long_run_are_drawn() {
     fs::remove_file(&page).expect("it was written");
     let checked = run(&["check", latest.to_str().expect("it is text")], store.path());
     assert_eq!(checked.code, Some(0), "{}", checked.transcript());
-    let Some(drawn) = opened(&page, "report.timed(); return report.meta.clocks.length;") else {
-        return skip("the_clocks_of_a_long_run_are_drawn", "there is no Chromium");
-    };
+    let drawn = opened(&page, "report.timed(); return report.meta.clocks.length;");
     assert_eq!(drawn, json!(180_000));
 }
 
 #[test]
+#[ignore = "real: needs Chromium"]
 fn values_of_a_history_are_never_interpreted() {
     let directory = TempDir::new().expect("there is a temporary directory");
     let hostile = "</script><img src=x onerror=document.title='broken'><b>";
@@ -154,8 +153,6 @@ fn values_of_a_history_are_never_interpreted() {
     assert!(fs::metadata(&page).expect("it exists").len() < 1 << 20, "long values are shortened");
     let script = "return { title: document.title.startsWith('invalid'), images: document.images.length,
                            shown: document.querySelector('#anomaly').textContent.includes('<' + '/script><img') };";
-    let Some(found) = opened(&page, script) else {
-        return skip("values_of_a_history_are_never_interpreted", "there is no Chromium");
-    };
+    let found = opened(&page, script);
     assert_eq!(found, json!({"title": true, "images": 0, "shown": true}));
 }

@@ -31,9 +31,8 @@ fn lost<'h>(history: &'h History, reports: &[Report]) -> Vec<(&'h Call, bool)> {
 
 #[test]
 fn asynchronous_replication_loses_acknowledged_writes_and_the_verdict_lists_them() {
-    let _alone = crate::test_program::reserve_machine();
     let (mut runs_with_loss, mut writes) = (0, 0);
-    for seed in 1..=20 {
+    for seed in 1..=tiers::scaled(1, 20) {
         let (history, verdict, reports) = run_with_partitions("primary-backup-async", seed);
         let lost = lost(&history, &reports);
         assert!(lost.is_empty() || verdict == Verdict::Invalid, "seed {seed}");
@@ -51,14 +50,13 @@ fn asynchronous_replication_loses_acknowledged_writes_and_the_verdict_lists_them
         }
         runs_with_loss += usize::from(lost.iter().any(|(_, acknowledged)| *acknowledged));
     }
-    println!("of 20 runs, {runs_with_loss} lost {writes} acknowledged additions");
-    assert!(runs_with_loss >= 10, "{runs_with_loss} of 20 runs lost anything");
+    println!("{runs_with_loss} runs lost {writes} acknowledged additions");
+    assert!(runs_with_loss >= tiers::scaled(1, 10), "only {runs_with_loss} runs lost anything");
 }
 
 #[test]
 fn synchronous_replication_loses_nothing_under_the_same_faults() {
-    let _alone = crate::test_program::reserve_machine();
-    for seed in 1..=20 {
+    for seed in 1..=tiers::scaled(1, 20) {
         let (history, verdict, reports) = run_with_partitions("primary-backup", seed);
         assert_eq!(verdict, Verdict::Valid, "seed {seed}: {reports:#?}");
         let run_with_partitions = |event: &Event| matches!(event, Event::Injected { fault, .. } if fault.kind() == FaultKind::Partition);
@@ -68,8 +66,7 @@ fn synchronous_replication_loses_nothing_under_the_same_faults() {
 
 #[test]
 fn asynchronous_replication_is_valid_without_faults() {
-    let _alone = crate::test_program::reserve_machine();
-    for seed in 1..=20 {
+    for seed in 1..=tiers::scaled(1, 20) {
         let trial = Trial { time: Duration::from_secs(20), ..Trial::of("primary-backup-async", seed) };
         assert!(trial.nemesis.is_empty());
         let outcome = trial.run().expect("the simulator works");

@@ -4,14 +4,12 @@ use crate::detected_bugs::{DETECTED_BUGS, DetectedBug};
 use protocols::Bug;
 use protocols::catalog::{PROTOCOLS, ProtocolInfo};
 use std::fmt::Write;
-use std::fs;
-use std::path::Path;
 use workloads::{SINGLE_LEVEL, WORKLOADS, WorkloadInfo};
 
 const HEAD: &str = "# Protocols
 
 The protocols of the reference node: what each one guarantees, the workloads that check it, and the known bugs that can be enabled
-with `--bug`. This page is generated from the code: `UPDATE_GOLDENFILES=1 cargo test -p tribunal --test it protocols`.
+with `--bug`. This page is generated from the code: `just renew`.
 
 | Protocol | Documented guarantee | Under these faults | Description |
 |---|---|---|---|
@@ -114,13 +112,5 @@ fn detected(line: &DetectedBug) -> String {
 
 #[test]
 fn the_page_of_protocols_matches_the_code() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/PROTOCOLS.md");
-    if std::env::var_os("UPDATE_GOLDENFILES").is_some_and(|set| set == "1") {
-        fs::write(&path, page()).expect("the page can be written");
-    }
-    let written = fs::read_to_string(&path).unwrap_or_default();
-    assert!(
-        written == page(),
-        "docs/PROTOCOLS.md is out of date: see its beginning for the command that updates it"
-    );
+    crate::golden::compare("../../docs/PROTOCOLS.md", &page());
 }

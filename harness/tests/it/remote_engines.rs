@@ -1,8 +1,7 @@
 //! Container engines that run containers on another machine. The process ids that they report belong to unrelated
 //! processes here, which must not be touched.
 
-use crate::ssh_hosts::skip;
-use crate::test_program::{install_script, reserve_machine, run};
+use crate::test_program::{install_script, run};
 use linux::cgroup::{AppliedLimit, Limit};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -101,17 +100,10 @@ esac
     }
 }
 
-fn is_root() -> bool {
-    fs::metadata("/proc/self").is_ok_and(|own| std::os::unix::fs::MetadataExt::uid(&own) == 0)
-}
-
 #[test]
+#[ignore = "real: needs root"]
 fn containers_on_another_machine_are_refused_without_touching_local_processes() {
-    let test = "containers_on_another_machine_are_refused_without_touching_local_processes";
-    if !is_root() {
-        return skip(test, "only root uses containers");
-    }
-    let (_alone, store) = (reserve_machine(), TempDir::new().expect("there is a temporary directory"));
+    let store = TempDir::new().expect("there is a temporary directory");
     let bystander = Bystander::start();
     let (mock, before) = (MockEngine::new(&bystander, ""), bystander.trace());
     let kinds = "partition,kill,pause,packets,clock,pressure";
@@ -128,11 +120,9 @@ fn containers_on_another_machine_are_refused_without_touching_local_processes() 
 }
 
 #[test]
+#[ignore = "real: needs root"]
 fn the_doctor_detects_an_engine_on_another_machine() {
-    if !is_root() {
-        return skip("the_doctor_detects_an_engine_on_another_machine", "only root uses containers");
-    }
-    let (_alone, store) = (reserve_machine(), TempDir::new().expect("there is a temporary directory"));
+    let store = TempDir::new().expect("there is a temporary directory");
     let bystander = Bystander::start();
     let before = bystander.trace();
     let running = MockEngine::new(&bystander, "ps*) echo abc ;;");
@@ -150,12 +140,9 @@ fn the_doctor_detects_an_engine_on_another_machine() {
 }
 
 #[test]
+#[ignore = "real: needs root"]
 fn created_containers_on_another_machine_are_removed_without_touching_local_processes() {
-    let test = "created_containers_on_another_machine_are_removed_without_touching_local_processes";
-    if !is_root() {
-        return skip(test, "only root uses containers");
-    }
-    let (_alone, store) = (reserve_machine(), TempDir::new().expect("there is a temporary directory"));
+    let store = TempDir::new().expect("there is a temporary directory");
     let bystander = Bystander::start();
     let mock = MockEngine::new(&bystander, "import*) cat > /dev/null ;;\nrun*) exec sleep 30 ;;");
     // A minimal ELF header for an image that is never used.
@@ -173,15 +160,13 @@ fn created_containers_on_another_machine_are_removed_without_touching_local_proc
 }
 
 #[test]
+#[ignore = "real: needs root"]
 fn clean_does_not_thaw_processes_outside_of_the_container() {
-    let test = "clean_does_not_thaw_processes_outside_of_the_container";
-    let (_alone, store) = (reserve_machine(), TempDir::new().expect("there is a temporary directory"));
+    let store = TempDir::new().expect("there is a temporary directory");
     let bystander = Bystander::start();
     let group = format!("frozen-by-its-user-{}", std::process::id());
-    let mut frozen = match AppliedLimit::in_new_group(&group, &[bystander.0.id()], Limit::Freeze) {
-        Ok(frozen) => frozen,
-        Err(why) => return skip(test, &why.to_string()),
-    };
+    let mut frozen =
+        AppliedLimit::in_new_group(&group, &[bystander.0.id()], Limit::Freeze).expect("root can freeze it");
     let left = format!("tribunal-{}-1-1-n1", u32::MAX);
     // The container is listed until it is removed.
     let mock =

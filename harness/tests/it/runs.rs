@@ -1,7 +1,7 @@
 //! Recorded runs: their results, lists of them, and repetitions.
 
-use crate::sweep::SWEEP_WITH_STALE_READ;
-use crate::test_program::{ProgramResult, reserve_machine, run, terminate, tribunal};
+use crate::stale_read;
+use crate::test_program::{ProgramResult, json_file, run, terminate, tribunal};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -10,11 +10,6 @@ use std::path::Path;
 use std::process::Stdio;
 use tempfile::TempDir;
 
-/// A run that takes a moment.
-const SHORT: [&str; 8] = ["test", "raft", "--on", "sim", "--seed", "8", "--time-limit", "60s"];
-/// A run in which a read is stale.
-const STALE: [&str; 4] = ["--nemesis-interval", "1s", "--bug", "reads-without-quorum"];
-
 fn store() -> TempDir {
     TempDir::new().expect("there is a temporary directory")
 }
@@ -22,8 +17,8 @@ fn store() -> TempDir {
 #[test]
 fn runs_are_listed_and_deleted_by_verdict_and_age() {
     let store = store();
-    assert_eq!(run(&SHORT, store.path()).code, Some(0));
-    assert_eq!(run(&[&SHORT[..], &STALE].concat(), store.path()).code, Some(1));
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
+    stale_read::record(store.path());
     // A directory without a run is neither listed nor deleted.
     let other = store.path().join("notes/today");
     fs::create_dir_all(&other).expect("the store is ours");
@@ -46,7 +41,7 @@ fn runs_are_listed_and_deleted_by_verdict_and_age() {
 #[test]
 fn a_simulated_run_is_replayed_event_for_event() {
     let store = store();
-    let stale = run(&[&SHORT[..], &STALE].concat(), store.path());
+    let stale = run(&stale_read::test(), store.path());
     assert_eq!(stale.code, Some(1), "{}", stale.transcript());
     let latest = fs::canonicalize(store.path().join("latest")).expect("there is a run");
     let again = run(&["replay", latest.to_str().expect("it is text")], store.path());
@@ -62,7 +57,8 @@ fn a_simulated_run_is_replayed_event_for_event() {
 fn a_simulated_run_branches_several_times_and_each_branch_repeats_exactly() {
     let store = store();
     let test = |branches: &[&str]| {
-        let args = ["test", "raft", "--on", "sim", "--seed", "6", "--time-limit", "10s", "--swarm"];
+        let args =
+            ["test", "raft", "--on", "sim", "--seed", "6", "--time-limit", "10s", "--swarm", "--rate", "50"];
         let ended = run(&[&args[..], branches].concat(), store.path());
         assert_eq!(ended.code, Some(0), "{}", ended.transcript());
         fs::read_to_string(store.path().join("latest/history.jsonl")).unwrap()
@@ -94,11 +90,8 @@ fn a_simulated_run_branches_several_times_and_each_branch_repeats_exactly() {
 #[test]
 fn a_run_branches_just_before_an_anomaly_a_new_leader_or_a_fault() {
     let store = store();
-    assert_eq!(run(&[&SHORT[..], &STALE].concat(), store.path()).code, Some(1));
+    stale_read::record(store.path());
     let latest = store.path().join("latest");
-    let read = |name: &str| -> Value {
-        serde_json::from_slice(&fs::read(latest.join(name)).expect("it was written")).expect("it is JSON")
-    };
     let branch = |until: &str| {
         let replay = ["replay", latest.to_str().expect("it is text"), "--until", until, "--branches", "1"];
         run(&replay, store.path())
@@ -109,17 +102,11 @@ fn a_run_branches_just_before_an_anomaly_a_new_leader_or_a_fault() {
         let time = ended.err.split("stopping at ").nth(1).and_then(|rest| rest.split('s').next());
         time.and_then(|time| time.parse().ok()).unwrap_or_else(|| panic!("{}", ended.transcript()))
     };
-    let (verdict, observations) = (read("verdict.json"), read("observations.json"));
-    let seconds = |nanos: &Value| nanos.as_f64().expect("it is a number") / 1e9;
-    let anomaly = verdict["exhibits"][0]["at"].as_str().and_then(|at| at.trim_end_matches('s').parse().ok());
-    let leaders = observations["leaders"].as_array().expect("they were observed");
-    let mut leaders = leaders.iter().filter(|change| change[1] != json!([]));
-    let first = leaders.next().expect("there was a leader");
-    let second = leaders.find(|change| change[1] != first[1]).expect("there was another one");
+    let second_fault = json_file(&latest.join("verdict.json"))["faults"][1]["at"].as_f64();
     for (until, event, lead) in [
-        ("anomaly-2s", anomaly.expect("it has events"), 2.0),
-        ("new-leader", seconds(&second[0]), 0.1),
-        ("fault:2", seconds(&verdict["faults"][1]["at"]), 0.1),
+        ("anomaly-2s", stale_read::time_of_anomaly(&latest), 2.0),
+        ("new-leader", stale_read::time_of_new_leader(&latest).expect("there was one"), 0.1),
+        ("fault:2", second_fault.expect("there was one") / 1e9, 0.1),
     ] {
         assert!((event - lead - stop(until)).abs() < 0.002, "{until}: {event}");
     }
@@ -130,7 +117,7 @@ fn a_run_branches_just_before_an_anomaly_a_new_leader_or_a_fault() {
 #[test]
 fn an_error_in_a_branch_does_not_prevent_the_others() {
     let store = store();
-    assert_eq!(run(&SHORT, store.path()).code, Some(0));
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
     let (latest, file) = (store.path().join("latest"), store.path().join("file"));
     fs::write(&file, "in the way").expect("the store is ours");
     let replay = ["replay", latest.to_str().expect("it is text"), "--until", "9s", "--branches", "2"];
@@ -143,10 +130,10 @@ fn an_error_in_a_branch_does_not_prevent_the_others() {
 #[test]
 fn interrupted_repetitions_are_not_valid() {
     let store = store();
-    assert_eq!(run(&SHORT, store.path()).code, Some(0));
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
     let latest = store.path().join("latest");
     // Together they would take many minutes.
-    let replay = ["replay", latest.to_str().expect("it is text"), "--until", "59s", "--branches", "10000"];
+    let replay = ["replay", latest.to_str().expect("it is text"), "--until", "9s", "--branches", "10000"];
     let mut child = tribunal(&replay, store.path()).stdout(Stdio::piped()).spawn().expect("it starts");
     let mut output = BufReader::new(child.stdout.take().expect("it is piped"));
     let (mut first, mut others) = (String::new(), String::new());
@@ -160,7 +147,7 @@ fn interrupted_repetitions_are_not_valid() {
 #[test]
 fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
     let store = store();
-    assert_eq!(run(&SHORT, store.path()).code, Some(0));
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
     let text = |name: &str| {
         fs::read_to_string(store.path().join("latest").join(name)).expect("the run has this file")
     };
@@ -188,17 +175,18 @@ fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
 
 #[test]
 fn an_anomaly_is_shrunk_to_a_few_operations_that_fail_on_any_machine() {
-    let _alone = reserve_machine();
     let store = store();
-    assert_eq!(run(&[&SHORT[..], &STALE].concat(), store.path()).code, Some(1));
+    // Each attempt of the search repeats the run, so the default tier begins with a small one.
+    let small = "test raft --on sim --seed 1 --time-limit 1s --rate 100 --bug stale-local-reads --nemesis partition \
+                 --nemesis-interval 200ms";
+    let args = tiers::scaled(small.split(' ').collect(), stale_read::test());
+    assert_eq!(run(&args, store.path()).code, Some(1));
     let shrunk = run(&["shrink", store.path().to_str().expect("it is text")], store.path());
     assert_eq!(shrunk.code, Some(1), "{}", shrunk.transcript());
-    let left = shrunk.out.lines().find(|line| line.starts_with("left after")).expect("it is printed");
-    let number = |unit: &str| -> usize {
-        let before = left.split(unit).next().and_then(|text| text.split_whitespace().last());
-        before.and_then(|number| number.parse().ok()).expect("it is a number")
-    };
-    assert!(number(" operations") <= 20 && number(" faults") <= 3, "{}", shrunk.transcript());
+    let smallest = json_file(&store.path().join("latest/verdict.json"));
+    let operations = smallest["numbers"]["operations"].as_u64().expect("they are counted");
+    let faults = smallest["faults"].as_array().expect("they are listed").len();
+    assert!(operations <= 20 && faults <= 3, "{}", shrunk.transcript());
 
     let elsewhere = self::store();
     let file = elsewhere.path().join("bug.tribunal");
@@ -212,15 +200,15 @@ fn an_anomaly_is_shrunk_to_a_few_operations_that_fail_on_any_machine() {
 #[test]
 fn a_valid_run_shrinks_to_nothing() {
     let store = store();
-    assert_eq!(run(&SHORT, store.path()).code, Some(0));
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
     let refused = run(&["shrink", store.path().to_str().expect("it is text")], store.path());
     assert_eq!(refused.code, Some(254), "{}", refused.transcript());
     assert!(refused.err.contains("its verdict is valid"), "{}", refused.transcript());
 }
 
 #[test]
-fn real_runs_are_repeated_with_the_same_operations_and_faults() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_real_runs_are_repeated_with_the_same_operations_and_faults() {
     let store = store();
     let args = ["test", "raft", "--on", "local", "--nodes", "3", "--time-limit", "3s", "--nemesis", "kill"];
     let interval = ["--nemesis-interval", "500ms", "--quiet"];
@@ -249,8 +237,8 @@ fn real_runs_are_repeated_with_the_same_operations_and_faults() {
 }
 
 #[test]
-fn a_run_on_real_processes_is_shrunk_and_kept() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_a_run_on_real_processes_is_shrunk_and_kept() {
     let store = store();
     // Every node answers reads itself, so almost any run shows it.
     let args =
@@ -266,8 +254,8 @@ fn a_run_on_real_processes_is_shrunk_and_kept() {
 }
 
 #[test]
+#[ignore = "real: runs clusters of processes"]
 fn a_search_without_a_result_leaves_the_links_to_the_latest_run() {
-    let _alone = reserve_machine();
     let store = store();
     // A recorded stale read, which nodes without a bug do not repeat.
     let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1/invalid");
@@ -290,7 +278,7 @@ fn a_search_without_a_result_leaves_the_links_to_the_latest_run() {
 fn ci_systems_get_annotations_a_summary_and_junit() {
     let store = store();
     let summary = store.path().join("summary.md");
-    let mut command = tribunal(&[&SHORT[..], &STALE].concat(), store.path());
+    let mut command = tribunal(&stale_read::test(), store.path());
     command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", &summary);
     let ended = ProgramResult::of(command.output().expect("the program starts"));
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
@@ -302,7 +290,7 @@ fn ci_systems_get_annotations_a_summary_and_junit() {
         summary.contains("### ❌ invalid") && summary.contains("Reproduce: `tribunal test raft"),
         "{summary}"
     );
-    let mut command = tribunal(&SWEEP_WITH_STALE_READ, &store.path().join("sweep"));
+    let mut command = tribunal(&stale_read::sweep(), &store.path().join("sweep"));
     command.env("GITHUB_ACTIONS", "true");
     let ended = ProgramResult::of(command.output().expect("the program starts"));
     let annotation =

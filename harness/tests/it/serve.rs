@@ -1,6 +1,6 @@
 //! The pages of `tribunal serve`.
 
-use crate::sweep::SWEEP_WITH_STALE_READ;
+use crate::stale_read;
 use crate::test_program::{run, tribunal};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -141,7 +141,7 @@ fn a_server_shows_runs_as_soon_as_there_is_a_store() {
 #[test]
 fn the_runs_of_a_sweep_have_a_list_of_their_own() {
     let store = TempDir::new().expect("there is a temporary directory");
-    assert_eq!(run(&SWEEP_WITH_STALE_READ, store.path()).code, Some(1));
+    assert_eq!(run(&stale_read::sweep(), store.path()).code, Some(1));
     let server = Server::start(&store, &["--allow-delete"]);
     let (_, all) = server.get("/");
     let list = all.split("<a href=\"/?sweep=").nth(1).and_then(|rest| rest.split('"').next());

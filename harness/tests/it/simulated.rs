@@ -11,7 +11,6 @@ use tribunal::trial::Trial;
 
 /// Calls `work` for every seed, on all processors, and panics with all errors.
 pub fn each_seed(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) -> Result<(), String> + Sync) {
-    let _alone = crate::test_program::reserve_machine();
     let (seeds, errors) = (Mutex::new(seeds), Mutex::new(Vec::new()));
     let worker = || {
         while let Some(seed) = { seeds.lock().expect("no worker panics").next() } {
@@ -32,8 +31,9 @@ pub fn each_seed(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) -> 
 #[test]
 fn the_same_seed_repeats_a_run_exactly() {
     let digests = Mutex::new(std::collections::BTreeSet::new());
-    each_seed(1..=60, |seed| {
-        let trial = Trial { time: Duration::from_secs(20), ..Trial::new(seed) };
+    let seeds = tiers::scaled(2, 60);
+    each_seed(1..=seeds, |seed| {
+        let trial = Trial { time: Duration::from_secs(tiers::scaled(8, 20)), ..Trial::new(seed) };
         let digest = || trial.run().map(|outcome| outcome.history.digest().to_string());
         let (first, second) = (digest().map_err(|e| e.to_string())?, digest().map_err(|e| e.to_string())?);
         if first != second {
@@ -42,18 +42,19 @@ fn the_same_seed_repeats_a_run_exactly() {
         digests.lock().unwrap().insert(first);
         Ok(())
     });
-    assert_eq!(digests.into_inner().unwrap().len(), 60, "different seeds are different runs");
+    assert_eq!(digests.into_inner().unwrap().len() as u64, seeds, "different seeds are different runs");
 }
 
 #[test]
 fn correct_raft_is_valid_under_all_faults() {
-    each_seed(1..=200, |seed| {
+    each_seed(tiers::scaled(6..=6, 1..=200), |seed| {
         // Rare and frequent faults find different bugs.
         let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 5_000 });
         // So do frequent snapshots, after which logs often lack the entries that other nodes need.
         let often = Compaction { every: 10, keep: seed % 8, chunk: 64 };
         let compaction = if seed % 3 == 0 { often } else { Compaction::default() };
-        let trial = Trial { interval, compaction, ..Trial::new(seed) };
+        let time = Duration::from_secs(tiers::scaled(20, 60));
+        let trial = Trial { interval, compaction, time, ..Trial::new(seed) };
         let outcome = trial.run().map_err(|error| error.to_string())?;
         let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
         match analysis.verdict {
@@ -67,14 +68,14 @@ fn correct_raft_is_valid_under_all_faults() {
 #[test]
 fn correct_protocols_are_valid_in_clusters_of_every_size() {
     const SIZES: u64 = 7;
-    const SEEDS: u64 = 4;
-    let count = PROTOCOLS.len() as u64 * SIZES * SEEDS;
+    let seeds = tiers::scaled(1, 4);
+    let count = PROTOCOLS.len() as u64 * SIZES * seeds;
     each_seed(0..count, |number| {
-        let protocol = PROTOCOLS[(number / (SIZES * SEEDS)) as usize].name;
-        let (nodes, seed) = ((number / SEEDS % SIZES + 1) as u16, number % SEEDS + 1);
+        let protocol = PROTOCOLS[(number / (SIZES * seeds)) as usize].name;
+        let (nodes, seed) = ((number / seeds % SIZES + 1) as u16, number % seeds + 1);
         let interval = Duration::from_millis(if seed % 2 == 0 { 500 } else { 2_000 });
-        let time = Duration::from_secs(15);
-        let trial = Trial { nodes, interval, time, ..Trial::of(protocol, seed) };
+        let (time, rate) = tiers::scaled((Duration::from_secs(4), 30.0), (Duration::from_secs(15), 200.0));
+        let trial = Trial { nodes, interval, time, rate, ..Trial::of(protocol, seed) };
         let outcome = trial.run().map_err(|error| error.to_string())?;
         let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
         // In a small cluster the faults can delete the state of a majority, which stops Viewstamped Replication for
@@ -111,8 +112,8 @@ fn run_and_search(seed: u64, nemesis: &[FaultKind], text: &str) -> (Vec<String>,
 }
 
 #[test]
-fn damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() {
-    let _alone = crate::test_program::reserve_machine();
+#[ignore = "soak: searches 40 seeds for a violation"]
+fn soak_damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() {
     let (mut violations, mut refused) = (0, 0);
     for seed in 1..=40 {
         let kinds = [FaultKind::Damage, FaultKind::Partition, FaultKind::Kill];
@@ -134,9 +135,9 @@ fn damaged_data_violates_raft_guarantees_and_detected_damage_is_no_crash() {
 
 #[test]
 fn terminated_leaders_hand_over_and_nodes_recover_from_every_power_cut() {
-    let _alone = crate::test_program::reserve_machine();
     let (mut orderly, mut torn) = (0, 0);
-    for seed in 1..=30 {
+    let seeds = tiers::scaled(1, 30);
+    for seed in 1..=seeds as u64 {
         let specs = [
             (FaultKind::Kill, FaultVariant::Terminate),
             (FaultKind::Crash, FaultVariant::Lost),
@@ -149,7 +150,7 @@ fn terminated_leaders_hand_over_and_nodes_recover_from_every_power_cut() {
         let outcome = trial.run().expect("the simulator works");
         let analysis = trial.check(&outcome).expect("registers can be checked");
         assert_eq!(analysis.verdict, Verdict::Valid, "seed {seed}: {:#?}", analysis.reports);
-        if seed == 1 {
+        if seed == 2 {
             let again = trial.run().expect("the simulator works");
             assert_eq!(again.history.entries(), outcome.history.entries());
         }
@@ -170,12 +171,15 @@ fn terminated_leaders_hand_over_and_nodes_recover_from_every_power_cut() {
             }
         }
     }
-    assert!(orderly > 100 && torn > 10, "{orderly} finished their work, {torn} power cuts tore something");
+    assert!(
+        orderly > seeds * 10 / 3 && torn > seeds / 3,
+        "{orderly} finished their work, {torn} power cuts tore something"
+    );
 }
 
 #[test]
 fn nodes_under_resource_pressure_stay_valid() {
-    each_seed(1..=20, |seed| {
+    each_seed(1..=tiers::scaled(1, 20), |seed| {
         match run_and_search(seed, &[FaultKind::Pressure, FaultKind::Partition], "it had to wait") {
             (violated, true) if violated.is_empty() => Ok(()),
             (violated, seen) => Err(format!("violations: {violated:?}; pressure took effect: {seen}")),

@@ -1,16 +1,10 @@
 //! Clusters on SSH hosts.
 
-use crate::test_program::{ProgramResult, reserve_machine, run};
+use crate::test_program::{ProgramResult, run};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
-
-/// Reports a skipped test with the reason. In CI no test may be skipped.
-pub fn skip(test: &str, why: &str) {
-    assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: {why}");
-    println!("skipped: {test}: {why}");
-}
 
 /// Asserts that the run was valid and each of these faults took effect.
 pub fn check_valid(ended: &ProgramResult, store: &Path, kinds: &[&str]) {
@@ -75,16 +69,18 @@ impl Drop for SshHosts {
 
 impl SshHosts {
     /// Creates the hosts in this directory.
-    pub fn up(directory: &Path) -> Result<SshHosts, String> {
+    pub fn up(directory: &Path) -> SshHosts {
         let directory = directory.join("machines");
         // After an error the script removes what it has created.
-        script("up", &[&directory]).map(|()| SshHosts(directory))
+        script("up", &[&directory]).expect("the hosts can be created");
+        SshHosts(directory)
     }
 
     /// Creates the hosts in this directory, with systemd and the units in the directory `units`.
-    pub fn with_units(directory: &Path, units: &Path) -> Result<SshHosts, String> {
+    pub fn with_units(directory: &Path, units: &Path) -> SshHosts {
         let directory = directory.join("machines");
-        script("up", &[&directory, units]).map(|()| SshHosts(directory))
+        script("up", &[&directory, units]).expect("the hosts can be created");
+        SshHosts(directory)
     }
 
     /// Returns the options of `tribunal` for connecting to the hosts.
@@ -104,13 +100,10 @@ fn script(verb: &str, directories: &[&Path]) -> Result<(), String> {
 }
 
 #[test]
+#[ignore = "real: needs root, FUSE and sshd"]
 fn five_ssh_hosts_are_valid_under_every_fault() {
-    let _alone = reserve_machine();
     let store = TempDir::new().expect("there is a temporary directory");
-    let machines = match SshHosts::up(store.path()) {
-        Ok(machines) => machines,
-        Err(why) => return skip("five_ssh_hosts_are_valid_under_every_fault", &why),
-    };
+    let machines = SshHosts::up(store.path());
     let ssh_args = machines.args();
     let ssh_args: Vec<&str> = ssh_args.iter().map(String::as_str).collect();
     let args =
@@ -133,13 +126,10 @@ fn five_ssh_hosts_are_valid_under_every_fault() {
 }
 
 #[test]
-fn spare_hosts_join_and_members_leave() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_spare_hosts_join_and_members_leave() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let machines = match SshHosts::up(store.path()) {
-        Ok(machines) => machines,
-        Err(why) => return skip("spare_hosts_join_and_members_leave", &why),
-    };
+    let machines = SshHosts::up(store.path());
     let ssh_args = [vec!["--on".to_owned(), "ssh".to_owned()], machines.args()].concat();
     let ssh_args: Vec<&str> = ssh_args.iter().map(String::as_str).collect();
     let doctor = run(&[&["doctor", "--nodes", "3"][..], &ssh_args].concat(), store.path());
@@ -169,13 +159,10 @@ const DAMAGE_PLAN: &str = r#"[
 ]"#;
 
 #[test]
-fn data_on_ssh_hosts_is_damaged_and_restored() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_data_on_ssh_hosts_is_damaged_and_restored() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let machines = match SshHosts::up(store.path()) {
-        Ok(machines) => machines,
-        Err(why) => return skip("data_on_ssh_hosts_is_damaged_and_restored", &why),
-    };
+    let machines = SshHosts::up(store.path());
     let plan = store.path().join("damages.json");
     fs::write(&plan, DAMAGE_PLAN).expect("the store is ours");
     let ssh_args = machines.args();

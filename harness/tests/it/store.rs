@@ -179,7 +179,7 @@ fn a_store_that_loses_one_change_is_detected() {
             let report = kind.checker.check(&program(&kind, *seed, Some(20)), &Budget::default());
             report.verdict == Verdict::Invalid
         });
-        let found = found.count();
+        let found = found.take(5).count();
         assert!(found >= 5, "{}: found {found} times of 100", kind.name);
     }
 }

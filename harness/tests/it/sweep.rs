@@ -1,8 +1,7 @@
 //! Sweeps over many tests, and comparisons of systems.
 
-use crate::test_program::{
-    ProgramResult, processes_with, reserve_machine, run, terminate, tribunal, wait_until,
-};
+use crate::stale_read;
+use crate::test_program::{ProgramResult, processes_with, run, terminate, tribunal, wait_until};
 use nix::libc::O_NONBLOCK;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -12,23 +11,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
-/// One minute of a cluster that sometimes returns stale reads.
-const OPTIONS: [&str; 4] = ["--bug", "reads-without-quorum", "--", "--nemesis-interval=1s"];
-
-/// A sweep of one test, in which a read is stale. Options of the test can follow.
-pub const SWEEP_WITH_STALE_READ: [&str; 12] = [
-    "sweep",
-    "raft",
-    "--seeds",
-    "8-8",
-    "--no-shrink",
+/// One second of a cluster that often returns stale reads.
+const OPTIONS: [&str; 7] = [
     "--bug",
-    "reads-without-quorum",
+    "stale-local-reads",
     "--",
-    "--time-limit",
-    "60s",
-    "--nemesis-interval",
-    "1s",
+    "--time-limit=1s",
+    "--rate=100",
+    "--nemesis=partition",
+    "--nemesis-interval=200ms",
 ];
 
 fn sweep(seeds: &str, more: &[&str]) -> Vec<String> {
@@ -50,7 +41,6 @@ fn verdicts(store: &Path) -> (BTreeMap<String, String>, PathBuf) {
 
 #[test]
 fn a_killed_sweep_is_resumed_and_shards_give_the_same_results() {
-    let _alone = reserve_machine();
     let stores = [(); 4].map(|()| TempDir::new().expect("there is a temporary directory"));
     let [whole, killed, one, other] = &stores;
     let words = |words: &[String]| -> Vec<String> { words.to_vec() };
@@ -58,26 +48,26 @@ fn a_killed_sweep_is_resumed_and_shards_give_the_same_results() {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         run(&words, store.path())
     };
-    let ended = start(&words(&sweep("30", &[])), whole);
+    let ended = start(&words(&sweep("30", tiers::scaled(&["--no-shrink"][..], &[]))), whole);
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
     assert!(
-        ended.out.contains("× invalid  raft with reads-without-quorum: linearizable: stale read"),
+        ended.out.contains("× invalid  raft with stale-local-reads: linearizable: stale read"),
         "{}",
         ended.out
     );
-    let smallest = ended.out.lines().find(|line| line.contains("smallest:")).expect("it was shrunk");
-    assert!(smallest.contains("bug.tribunal"), "{smallest}");
+    let is_shrunk = ended.out.lines().any(|line| line.contains("smallest:") && line.contains("bug.tribunal"));
+    assert_eq!(is_shrunk, tiers::is_soak(), "{}", ended.out);
     let (expected, _) = verdicts(whole.path());
     assert_eq!(expected.len(), 30);
 
-    let arguments = sweep("30", &[]);
+    let arguments = sweep("30", &["--jobs", "1"]);
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let mut child = tribunal(&arguments, killed.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .expect("it starts");
-    wait_until("some tests ended", 60, || {
+    wait_until("some tests ended", || {
         fs::read_dir(killed.path()).is_ok_and(|mut entries| entries.next().is_some())
             && verdicts(killed.path()).0.len() > 3
     });
@@ -85,12 +75,13 @@ fn a_killed_sweep_is_resumed_and_shards_give_the_same_results() {
     child.wait().expect("it is our child");
     let (some, directory) = verdicts(killed.path());
     assert!(some.len() < 30, "it was killed in time");
-    let resumed = run(&["sweep", "--resume", directory.to_str().expect("it is text")], killed.path());
+    let resumed =
+        run(&["sweep", "--no-shrink", "--resume", directory.to_str().expect("it is text")], killed.path());
     assert_eq!(resumed.code, Some(1), "{}", resumed.transcript());
     assert_eq!(verdicts(killed.path()).0, expected);
 
     for (store, part) in [(one, "1/2"), (other, "2/2")] {
-        start(&sweep("30", &["--shard", part]), store);
+        start(&sweep("30", &["--no-shrink", "--shard", part]), store);
     }
     let parts = [one, other].map(|store| verdicts(store.path()).1.display().to_string());
     let merged = run(&["merge", &parts[0], &parts[1]], whole.path());
@@ -114,9 +105,13 @@ fn a_password_is_never_stored_and_a_resumed_sweep_takes_it_from_the_environment(
         ended
     };
     let password = ["--password", "sesame"];
-    let ended = start(&[&SWEEP_WITH_STALE_READ[..], &password].concat(), "sesame");
+    let ended = start(&[&stale_read::sweep()[..], &password].concat(), "sesame");
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(ended.out.contains("--password '…' --seed 8"), "{}", ended.transcript());
+    assert!(
+        ended.out.contains(&format!("--password '…' --seed {}", stale_read::SEED)),
+        "{}",
+        ended.transcript()
+    );
 
     let (expected, directory) = verdicts(store.path());
     fs::remove_file(directory.join("results.jsonl")).expect("it was written");
@@ -128,7 +123,7 @@ fn a_password_is_never_stored_and_a_resumed_sweep_takes_it_from_the_environment(
     assert_eq!(resumed.code, Some(1), "{}", resumed.transcript());
     assert_eq!(verdicts(store.path()).0, expected);
 
-    let compare = ["compare", "raft", "--runs", "1", "--", "--time-limit", "10s"];
+    let compare = ["compare", "raft", "--runs", "1", "--", "--time-limit", "10s", "--rate", "40"];
     let compared = start(&[&compare[..], &password].concat(), "sesame");
     assert_eq!(compared.code, Some(0), "{}", compared.transcript());
 }
@@ -138,7 +133,10 @@ fn the_suite_in_the_documentation_runs() {
     let store = TempDir::new().expect("there is a temporary directory");
     let page = include_str!("../../../docs/CI.md");
     let suite = page.split("```toml suite\n").nth(1).and_then(|rest| rest.split("```").next());
-    let suite = suite.expect("there is an example").replace("1-500", "3-3");
+    let suite = suite
+        .expect("there is an example")
+        .replace("1-500", "3-3")
+        .replace("60s", tiers::scaled("6s", "60s"));
     let file = store.path().join("suite.toml");
     fs::write(&file, suite).expect("the store is ours");
     let ended = run(&["sweep", "--suite", file.to_str().expect("it is text")], &store.path().join("results"));
@@ -167,7 +165,7 @@ fn a_mistake_ends_a_sweep_at_once() {
 #[test]
 fn an_anomaly_is_reported_although_the_tests_are_quiet() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let ended = run(&[&SWEEP_WITH_STALE_READ[..], &["--quiet"]].concat(), store.path());
+    let ended = run(&[&stale_read::sweep()[..], &["--quiet"]].concat(), store.path());
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
     assert!(ended.out.contains("1 runs: 0 valid, 1 invalid"), "{}", ended.transcript());
 }
@@ -175,7 +173,7 @@ fn an_anomaly_is_reported_although_the_tests_are_quiet() {
 #[test]
 fn the_runs_of_a_sweep_are_listed_on_request_and_deleted_without_its_results() {
     let store = TempDir::new().expect("there is a temporary directory");
-    assert_eq!(run(&SWEEP_WITH_STALE_READ, store.path()).code, Some(1));
+    assert_eq!(run(&stale_read::sweep(), store.path()).code, Some(1));
     let (_, sweep) = verdicts(store.path());
     let name = sweep.to_str().expect("it is text");
     // They look like a run, but are none.
@@ -211,15 +209,17 @@ fn an_anomaly_is_reported_even_if_a_later_test_cannot_run() {
     let store = TempDir::new().expect("there is a temporary directory");
     let suite = store.path().join("suite.toml");
     let text = r#"
-seeds = "8-8"
+seeds = "SEEDS"
 [[test]]
 systems = ["raft"]
 bugs = ["reads-without-quorum"]
-options = ["--time-limit", "60s", "--nemesis-interval", "1s"]
+options = OPTIONS
 [[test]]
 systems = ["raft"]
 workloads = ["unheard-of"]
 "#;
+    let text =
+        text.replace("SEEDS", &stale_read::SEEDS).replace("OPTIONS", &format!("{:?}", stale_read::OPTIONS));
     fs::write(&suite, text).expect("the store is ours");
     let suite = suite.to_str().expect("it is text");
     let ended = run(&["sweep", "--suite", suite, "--jobs", "1", "--no-shrink"], store.path());
@@ -231,11 +231,11 @@ workloads = ["unheard-of"]
 
 #[test]
 fn an_interrupted_sweep_is_not_valid() {
-    let _alone = reserve_machine();
     let store = TempDir::new().expect("there is a temporary directory");
-    let mut command = tribunal(&["sweep", "raft", "--seeds", "100000"], store.path());
+    let mut command =
+        tribunal(&["sweep", "raft", "--seeds", "100000", "--", "--time-limit", "2s"], store.path());
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-    wait_until("some tests ended", 60, || {
+    wait_until("some tests ended", || {
         fs::read_dir(store.path()).is_ok_and(|mut entries| entries.next().is_some())
             && verdicts(store.path()).0.len() > 3
     });
@@ -245,13 +245,13 @@ fn an_interrupted_sweep_is_not_valid() {
     assert!(ended.out.contains(" 0 invalid, "), "{}", ended.transcript());
 }
 
-/// Starts a sweep with one test of three minutes on real processes, and waits until its nodes run.
+/// Starts a sweep with one test of ten minutes on real processes, and waits until its nodes run.
 fn start_long_test(store: &TempDir) -> Child {
     let sweep = ["sweep", "raft", "--seeds", "1", "--", "--on", "local", "--nodes", "3"];
-    let options = ["--nemesis", "none", "--time-limit", "3m"];
+    let options = ["--nemesis", "none", "--time-limit", "10m"];
     let mut command = tribunal(&[&sweep[..], &options].concat(), store.path());
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-    wait_until("the nodes of the test have started", 60, || {
+    wait_until("the nodes of the test have started", || {
         let mut sweeps = fs::read_dir(store.path()).expect("there is a store").flatten();
         sweeps.any(|sweep| sweep.path().join("runs/1/latest").exists())
     });
@@ -259,27 +259,27 @@ fn start_long_test(store: &TempDir) -> Child {
 }
 
 #[test]
+#[ignore = "real: runs clusters of processes"]
 fn a_test_ends_properly_when_its_sweep_is_killed() {
-    let _alone = reserve_machine();
     let store = TempDir::new().expect("there is a temporary directory");
     let mut child = start_long_test(&store);
     assert_eq!(processes_with(store.path(), " test raft ").len(), 1);
     child.kill().expect("it is our child");
     child.wait().expect("it is our child");
-    wait_until("the test and its nodes end", 60, || processes_with(store.path(), "").is_empty());
+    wait_until("the test and its nodes end", || processes_with(store.path(), "").is_empty());
     let sweep = fs::read_dir(store.path()).expect("there is a store").flatten().next();
     let verdict = sweep.expect("there is a sweep").path().join("runs/1/latest/verdict.json");
     assert!(verdict.exists(), "it has checked its history, as after Ctrl-C");
 }
 
 #[test]
+#[ignore = "real: runs clusters of processes"]
 fn a_signal_to_a_sweep_ends_its_tests_on_real_processes() {
-    let _alone = reserve_machine();
     let store = TempDir::new().expect("there is a temporary directory");
     let mut child = start_long_test(&store);
     // A terminal would send it to the test, too.
     terminate(&child);
-    wait_until("the sweep ends", 60, || child.try_wait().expect("it is our child").is_some());
+    wait_until("the sweep ends", || child.try_wait().expect("it is our child").is_some());
     let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
     assert_eq!(ended.code, Some(2), "{}", ended.transcript());
     assert!(ended.err.contains("1 tests were not run; continue with --resume"), "{}", ended.transcript());
@@ -312,7 +312,7 @@ fn open_if_read(pipe: &Path) -> Option<File> {
 /// Waits for the end of a sweep, and returns which of these pipes it has read meanwhile.
 fn pipes_read_until_end(sweep: &mut Child, pipes: &[PathBuf]) -> Vec<bool> {
     let mut read = vec![false; pipes.len()];
-    wait_until("the sweep ends", 60, || {
+    wait_until("the sweep ends", || {
         for (pipe, is_read) in pipes.iter().zip(&mut read) {
             *is_read |= open_if_read(pipe).is_some();
         }
@@ -328,7 +328,7 @@ fn an_interrupted_sweep_shrinks_no_further_anomaly() {
     let tests = ["1", "2"].map(|seed| ["test", "raft", "--on", "sim", "--seed", seed]);
     let (mut sweep, runs) = resume_ended_sweep(&store, &suite, &[&tests[0], &tests[1]]);
     let mut first = None;
-    wait_until("the first search reads its run", 60, || {
+    wait_until("the first search reads its run", || {
         first = open_if_read(&runs[0]);
         first.is_some()
     });
@@ -357,7 +357,10 @@ fn simulated_anomalies_are_shrunk_also_beside_real_processes() {
 #[test]
 fn systems_are_compared_under_the_same_faults() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let compared = run(&["compare", "raft", "primary-backup", "--", "--time-limit", "10s"], store.path());
+    let compared = run(
+        &["compare", "raft", "primary-backup", "--", "--time-limit", "10s", "--rate", "40"],
+        store.path(),
+    );
     assert_eq!(compared.code, Some(0), "{}", compared.transcript());
     for row in [
         "latency under faults, 99 %, ms",
@@ -373,12 +376,24 @@ fn systems_are_compared_under_the_same_faults() {
     let text = fs::read_to_string(&data).expect("it was written");
     let mut earlier: Value = serde_json::from_str(&text).expect("it is JSON");
     // Earlier versions recorded only the options after `--`.
-    earlier["options"] = json!(["--time-limit", "10s"]);
+    earlier["options"] = json!(["--time-limit", "10s", "--rate", "40"]);
     fs::write(&baseline, earlier.to_string()).expect("the store is ours");
     let again = |baseline: &Path| {
         let path = baseline.to_str().expect("it is text");
         run(
-            &["compare", "raft", "--baseline", path, "--", "--time-limit", "10s", "--workload", "register"],
+            &[
+                "compare",
+                "raft",
+                "--baseline",
+                path,
+                "--",
+                "--time-limit",
+                "10s",
+                "--rate",
+                "40",
+                "--workload",
+                "register",
+            ],
             store.path(),
         )
     };

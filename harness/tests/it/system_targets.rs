@@ -1,9 +1,9 @@
 //! Systems with a definition in containers and on SSH hosts.
 
 use crate::containers::{docker, static_program};
-use crate::ssh_hosts::{SshHosts, check_valid, skip};
+use crate::ssh_hosts::{SshHosts, check_valid};
 use crate::systems::{Example, assert_update_lost};
-use crate::test_program::{ProgramResult, reserve_machine, run};
+use crate::test_program::{ProgramResult, run};
 use crate::vm::kernel;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -39,11 +39,9 @@ fn test(example: &Example, args: &[&str]) -> ProgramResult {
 }
 
 #[test]
-fn the_example_runs_in_containers_of_its_image() {
-    let _alone = reserve_machine();
-    if static_program("the_example_runs_in_containers_of_its_image").is_none() {
-        return;
-    }
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_the_example_runs_in_containers_of_its_image() {
+    static_program();
     let (image, example) = (PythonImage::make(), Example::new());
     let refused = test(&example, &["--on", "docker"]);
     assert_eq!(refused.code, Some(254), "{}", refused.transcript());
@@ -58,10 +56,10 @@ fn the_example_runs_in_containers_of_its_image() {
 }
 
 #[test]
-fn the_example_runs_in_a_virtual_machine_with_the_files_of_its_image() {
-    let name = "the_example_runs_in_a_virtual_machine_with_the_files_of_its_image";
-    let (Some(_), Some(kernel)) = (static_program(name), kernel(name)) else { return };
-    let _alone = reserve_machine();
+#[ignore = "soak: runs Python in a virtual machine"]
+fn soak_the_example_runs_in_a_virtual_machine_with_the_files_of_its_image() {
+    static_program();
+    let kernel = kernel();
     let (image, example) = (PythonImage::make(), Example::new());
     let definition = example.path("kv/kv.toml").display().to_string();
     let args = ["test", &definition, "--on", "vm", "--kernel", &kernel, "--image", &image.0, "--seed", "4"];
@@ -130,15 +128,9 @@ impl Drop for ComposeContainers {
 }
 
 #[test]
-fn running_containers_of_docker_compose_are_tested_with_a_definition() {
-    let _alone = reserve_machine();
-    let test_name = "running_containers_of_docker_compose_are_tested_with_a_definition";
-    if static_program(test_name).is_none() {
-        return;
-    }
-    if Command::new("docker-compose").arg("version").output().is_err() {
-        return skip(test_name, "there is no docker-compose");
-    }
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_running_containers_of_docker_compose_are_tested_with_a_definition() {
+    static_program();
     let (image, example) = (PythonImage::make(), Example::new());
     let containers = ComposeContainers::start(&image.0, &example);
     let names = containers.names();
@@ -166,14 +158,11 @@ fn running_containers_of_docker_compose_are_tested_with_a_definition() {
 }
 
 #[test]
-fn the_example_runs_on_ssh_hosts() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_the_example_runs_on_ssh_hosts() {
     // The hosts have the files of this machine, except those in /tmp.
     let example = Example::within(Path::new("/var/tmp"));
-    let hosts = match SshHosts::up(&example.path("")) {
-        Ok(hosts) => hosts,
-        Err(why) => return skip("the_example_runs_on_ssh_hosts", &why),
-    };
+    let hosts = SshHosts::up(&example.path(""));
     let args = hosts.args();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let faults = ["--on", "ssh", "--nodes", "3", "--nemesis", "partition,kill,pause,clock"];
@@ -229,13 +218,10 @@ fn write_units(example: &Example) -> PathBuf {
 }
 
 #[test]
-fn services_of_systemd_are_tested_on_ssh_hosts() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_services_of_systemd_are_tested_on_ssh_hosts() {
     let example = Example::within(Path::new("/var/tmp"));
-    let hosts = match SshHosts::with_units(&example.path(""), &write_units(&example)) {
-        Ok(hosts) => hosts,
-        Err(why) => return skip("services_of_systemd_are_tested_on_ssh_hosts", &why),
-    };
+    let hosts = SshHosts::with_units(&example.path(""), &write_units(&example));
     let args = hosts.args();
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     let ssh = [&["--on", "ssh", "--nodes", "3"][..], &args].concat();

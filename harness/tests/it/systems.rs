@@ -1,6 +1,6 @@
 //! Systems with a definition: the example that `tribunal init` writes, those that are part of the program, and mistakes.
 
-use crate::test_program::{ProgramResult, processes_with, reserve_machine, run, tribunal};
+use crate::test_program::{ProgramResult, processes_with, run, tribunal};
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -89,26 +89,20 @@ fn left_behind(directory: &Path) -> Vec<String> {
     processes_with(directory, "")
 }
 
-/// Returns whether a program is missing, so that the test is skipped.
-pub fn skipped(test: &str, program: &str) -> bool {
-    let found = std::env::var_os("PATH")
-        .is_some_and(|path| std::env::split_paths(&path).any(|directory| directory.join(program).exists()));
-    // CI installs Consul only where it can.
-    let optional = program == "consul" || std::env::var_os("CI").is_none();
-    assert!(found || optional, "in CI nothing may be skipped: {program} is missing");
-    if !found {
-        println!("skipped: {test}: {program} is not installed");
-    }
-    !found
-}
+/// A fault that overlaps another one could hide its effect.
+const ONE_FAULT_AT_A_TIME: &str = r#"[
+    ["0.5s", {"clock": {"of": "all", "jump_ms": 4096, "rate_ppm": 1000000}}], ["3s", {"repair": "clock"}],
+    ["4s", {"pause": {"these": [2]}}], ["5s", {"repair": "pause"}],
+    ["6s", {"kill": {"these": [1]}}], ["7s", {"repair": "kill"}]
+]"#;
 
 #[test]
+#[ignore = "real: needs python3"]
 fn the_example_is_linearizable_under_faults() {
-    let _alone = reserve_machine();
     let example = Example::new();
-    // With this seed no fault overlaps another one, which could hide its effect on a busy machine.
-    let ended =
-        example.test(&["--nemesis", "kill,pause,clock", "--nemesis-interval", "1400ms", "--seed", "3"]);
+    let plan = example.path("plan.json");
+    fs::write(&plan, ONE_FAULT_AT_A_TIME).unwrap();
+    let ended = example.test(&["--plan", plan.to_str().unwrap()]);
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     let latest = example.store().join("latest");
     let history = fs::read_to_string(latest.join("history.jsonl")).unwrap();
@@ -132,8 +126,8 @@ fn the_example_is_linearizable_under_faults() {
 }
 
 #[test]
-fn the_commands_of_the_documentation_test_the_example() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_the_commands_of_the_documentation_test_the_example() {
     let page = include_str!("../../../docs/SYSTEMS.md");
     let commands =
         page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).expect("there are commands");
@@ -157,8 +151,8 @@ fn the_commands_of_the_documentation_test_the_example() {
 }
 
 #[test]
+#[ignore = "real: needs python3"]
 fn a_bug_in_the_example_is_found() {
-    let _alone = reserve_machine();
     let example = Example::new();
     example.lose_updates();
     let ended = example.test(&["--nemesis", "none"]);
@@ -166,8 +160,8 @@ fn a_bug_in_the_example_is_found() {
 }
 
 #[test]
+#[ignore = "real: needs python3"]
 fn the_reason_is_printed_if_a_repeated_or_compared_cluster_does_not_start() {
-    let _alone = reserve_machine();
     let example = Example::new();
     let definition = example.path("kv/kv.toml").display().to_string();
     let options = ["--on", "local", "--time-limit", "1s", "--nemesis", "none"];
@@ -185,8 +179,8 @@ fn the_reason_is_printed_if_a_repeated_or_compared_cluster_does_not_start() {
 }
 
 #[test]
+#[ignore = "real: needs python3"]
 fn clients_may_start_slowly() {
-    let _alone = reserve_machine();
     let example = Example::new();
     // Longer than an operation may take.
     example.change("\"python3\", \"client.py\"", "\"sh\", \"-c\", \"sleep 3; exec python3 client.py $0\"");
@@ -195,16 +189,12 @@ fn clients_may_start_slowly() {
 }
 
 #[test]
-fn clients_can_be_written_in_other_languages() {
-    let _alone = reserve_machine();
+#[ignore = "soak: runs a real cluster for a long time"]
+fn soak_clients_can_be_written_in_other_languages() {
     for (interpreter, client, text) in [
         ("sh", "client.sh", include_str!("../../../targets/systems/examples/kv/client.sh")),
         ("perl", "client.pl", include_str!("../../../targets/systems/examples/kv/client.pl")),
     ] {
-        let missing = ["jq", "curl", "perl"].iter().any(|program| skipped(client, program));
-        if missing {
-            return;
-        }
         let example = Example::new();
         fs::write(example.path("kv").join(client), text).expect("the directory is ours");
         example.change("\"python3\", \"client.py\"", &format!("{interpreter:?}, {client:?}"));
@@ -215,8 +205,8 @@ fn clients_can_be_written_in_other_languages() {
 }
 
 #[test]
+#[ignore = "real: needs python3"]
 fn a_mistake_in_a_definition_is_an_error_with_its_cause() {
-    let _alone = reserve_machine();
     let start = "\"python3\", \"kv.py\",";
     for (old, new, code, expected) in [
         ("nodes = 3", "node = 3", 254, &["kv.toml", "line 3", "unknown field `node`"][..]),
@@ -239,8 +229,8 @@ fn a_mistake_in_a_definition_is_an_error_with_its_cause() {
 }
 
 #[test]
+#[ignore = "real: needs python3 and PostgreSQL"]
 fn a_port_that_is_taken_and_a_user_that_is_refused_are_named() {
-    let _alone = reserve_machine();
     let taken = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
     let address = taken.local_addr().expect("it is bound").to_string();
     let example = Example::new();
@@ -248,9 +238,6 @@ fn a_port_that_is_taken_and_a_user_that_is_refused_are_named() {
     let ended = example.test(&["--nemesis", "none"]);
     assert_eq!(ended.code, Some(255), "{}", ended.transcript());
     assert!(ended.err.contains("Address already in use"), "{}", ended.transcript());
-    if skipped("a_port_that_is_taken_and_a_user_that_is_refused_are_named", "pg_ctlcluster") {
-        return;
-    }
     let args = ["test", "postgres", "--nodes", "1", "--client-option", "user=nobody", "--time-limit", "5s"];
     let ended = run(&args, &example.store());
     assert_eq!(ended.code, Some(255), "{}", ended.transcript());
@@ -258,8 +245,8 @@ fn a_port_that_is_taken_and_a_user_that_is_refused_are_named() {
 }
 
 #[test]
+#[ignore = "real: needs python3"]
 fn a_node_that_never_gets_ready_ends_the_run_with_the_reason() {
-    let _alone = reserve_machine();
     let example = Example::new();
     example.change("[client]", "[cluster]\nstart_seconds = 6\n\n[client]");
     example.change("\"python3\", \"kv.py\",", "\"sh\", \"-c\", \"echo loading; sleep 60\",");
@@ -287,13 +274,10 @@ fn unsupported_faults_and_options_are_refused() {
 }
 
 #[test]
+#[ignore = "real: needs etcd"]
 fn etcd_keeps_its_guarantees_under_faults() {
-    if skipped("etcd_keeps_its_guarantees_under_faults", "etcd") {
-        return;
-    }
-    let _alone = reserve_machine();
     let store = TempDir::new().expect("there is a temporary directory");
-    for workload in ["register", "append"] {
+    for workload in tiers::scaled(&["register"][..], &["register", "append"]) {
         let args = ["test", "etcd", "--on", "netns", "--nodes", "3", "--workload", workload, "--seed", "3"];
         let faults =
             ["--nemesis", "partition,kill,pause,clock", "--nemesis-interval", "2s", "--time-limit", "15s"];
@@ -303,15 +287,30 @@ fn etcd_keeps_its_guarantees_under_faults() {
     assert_eq!(left_behind(store.path()), Vec::<String>::new());
 }
 
+/// Runs the test of a shipped system, which must be valid and leave no process behind.
+fn check_short_run(command: &str) {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let ended = run(&command.split(' ').collect::<Vec<_>>(), store.path());
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    assert_eq!(left_behind(store.path()), Vec::<String>::new());
+}
+
+#[test]
+#[ignore = "real: needs root and PostgreSQL"]
+fn postgresql_is_serializable() {
+    check_short_run("test postgres --workload append --nemesis none --time-limit 4s --timeout 5s --seed 1");
+}
+
+#[test]
+#[ignore = "real: needs Redis with Sentinel"]
+fn redis_loses_nothing_without_faults() {
+    check_short_run("test redis --workload set --nemesis none --time-limit 4s --timeout 5s --seed 1");
+}
+
 /// Runs every command in the section on findings, and compares the results with those that the page states.
 #[test]
-fn documented_findings_are_found() {
-    let zookeeper = "/usr/share/java/zookeeper.jar";
-    let programs = ["etcd", "redis-sentinel", "pg_ctlcluster", "nats-server", "mariadbd", zookeeper];
-    if programs.iter().any(|program| skipped("documented_findings_are_found", program)) {
-        return;
-    }
-    let _alone = reserve_machine();
+#[ignore = "soak: runs every documented finding"]
+fn soak_documented_findings_are_found() {
     let store = TempDir::new().expect("there is a temporary directory");
     let page = include_str!("../../../docs/SYSTEMS.md");
     let blocks = page.split("```sh findings\n").skip(1).filter_map(|rest| rest.split("```").next());
@@ -332,11 +331,8 @@ fn documented_findings_are_found() {
 }
 
 #[test]
-fn consul_is_linearizable_with_consistent_reads() {
-    if skipped("consul_is_linearizable_with_consistent_reads", "consul") {
-        return;
-    }
-    let _alone = reserve_machine();
+#[ignore = "soak: needs Consul"]
+fn soak_consul_is_linearizable_with_consistent_reads() {
     let store = TempDir::new().expect("there is a temporary directory");
     let faults =
         ["--nemesis", "partition,kill", "--nemesis-interval", "3s", "--time-limit", "15s", "--seed", "4"];

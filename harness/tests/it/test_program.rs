@@ -1,24 +1,10 @@
-//! Runs the program under test, one heavy test at a time, and finds its processes.
+//! Runs the program under test, reads what it has stored, and finds its processes.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::path::Path;
 use std::process::{Child, Command, Output};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
-
-static MACHINE: RwLock<()> = RwLock::new(());
-
-/// Reserves the machine for one test: real clusters and runs of many seeds need all processors.
-pub fn reserve_machine() -> RwLockWriteGuard<'static, ()> {
-    MACHINE.write().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Shares the machine with other such tests, but not with one that reserves it. For tests in virtual machines: each keeps one
-/// processor busy, and takes the same course under any load.
-pub fn share_machine() -> RwLockReadGuard<'static, ()> {
-    MACHINE.read().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Installs a copy of a program or script.
 ///
@@ -48,6 +34,17 @@ pub fn tribunal(args: &[&str], store: &Path) -> Command {
 /// Runs the program and waits for its exit.
 pub fn run(args: &[&str], store: &Path) -> ProgramResult {
     ProgramResult::of(tribunal(args, store).output().expect("the program starts"))
+}
+
+/// Reads a JSON file that the program has written.
+pub fn json_file(path: &Path) -> serde_json::Value {
+    let bytes = std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    serde_json::from_slice(&bytes).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Returns the digest of the latest run in a store.
+pub fn latest_digest(store: &Path) -> String {
+    json_file(&store.join("latest/verdict.json"))["digest"].as_str().expect("it has a digest").to_owned()
 }
 
 /// Sends SIGTERM to a process that a test has started.
@@ -99,8 +96,13 @@ pub fn processes_with(path: &Path, words: &str) -> Vec<String> {
     processes.filter_map(line).collect()
 }
 
-/// Waits until `done` returns true, or panics with `what` after the time limit.
-pub fn wait_until(what: &str, seconds: u64, mut done: impl FnMut() -> bool) {
+/// Waits until `done` returns true. Panics with `what` after a time that only a defect reaches, also on a busy machine.
+pub fn wait_until(what: &str, done: impl FnMut() -> bool) {
+    wait_at_most(120, what, done);
+}
+
+/// Waits until `done` returns true, or panics with `what` after this time.
+pub fn wait_at_most(seconds: u64, what: &str, mut done: impl FnMut() -> bool) {
     let limit = Instant::now() + Duration::from_secs(seconds);
     while !done() {
         assert!(Instant::now() < limit, "not within {seconds} s: {what}");

@@ -1,9 +1,11 @@
 //! Rules for the whole repository that neither the compiler nor clippy enforces.
 
-use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
+use crate::test_program::ProgramResult;
+use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
@@ -25,11 +27,15 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-node", &["tribunal-history", "tribunal-protocols"]),
     (LINUX, &[]),
     (CRYPTO, &[]),
+    (TIERS, &[]),
     (HARNESS, &[]),
 ];
 
 /// The harness connects all crates, so it may depend on each.
 const HARNESS: &str = "tribunal";
+
+/// The tiers of the tests, which the tests of every crate may use.
+const TIERS: &str = "tribunal-tiers";
 
 /// Replaces OpenSSL under libssh2, which requires this name.
 const CRYPTO: &str = "openssl-sys";
@@ -52,8 +58,7 @@ const EMPTY_NAMES: &[&str] = &["util", "utils", "common", "helper", "helpers", "
 #[test]
 fn crates_have_only_allowed_dependencies() {
     let metadata = metadata();
-    let dependencies: Vec<(String, String)> =
-        metadata.workspace_packages().into_iter().flat_map(dependencies_of).collect();
+    let dependencies: Vec<(String, String)> = metadata.packages.iter().flat_map(dependencies_of).collect();
     let found_violations: Vec<String> =
         dependencies.iter().filter_map(|(from, to)| forbidden(from, to)).chain(unlisted(&metadata)).collect();
     assert!(
@@ -81,12 +86,12 @@ fn sources_are_tidy() {
 fn every_crate_uses_the_lints_of_the_workspace() {
     let root = read(&root().join("Cargo.toml"));
     let lints = root.lines().skip_while(|line| !line.starts_with("[workspace.lints"));
-    let lints = lints.take_while(|line| !line.starts_with("[profile"));
+    let lints = lints.take_while(|line| !line.starts_with("[profile")).filter(|line| !line.starts_with('#'));
     let required: Vec<&str> =
         lints.filter(|line| !line.contains("lints") && !line.contains("unsafe_code")).collect();
     assert!(required.len() >= 8, "the lints of the workspace were not found: {required:?}");
-    for package in metadata().workspace_packages() {
-        let manifest = read(package.manifest_path.as_std_path());
+    for package in metadata().packages {
+        let manifest = read(&package.manifest_path);
         let uses = match package.name == LINUX {
             true => required.iter().all(|line| manifest.contains(line)),
             false => manifest.contains("[lints]\nworkspace = true"),
@@ -100,16 +105,16 @@ fn deterministic_crates_forbid_nondeterministic_functions() {
     let metadata = metadata();
     let general = read(&root().join("clippy.toml"));
     for name in DETERMINISTIC {
-        let package = metadata.workspace_packages().into_iter().find(|package| package.name == *name);
+        let package = metadata.packages.iter().find(|package| package.name == *name);
         let folder =
             package.expect("it is in the workspace").manifest_path.parent().expect("it has a folder");
-        let own = read(folder.join("clippy.toml").as_std_path());
+        let own = read(&folder.join("clippy.toml"));
         let needed =
             general.lines().chain(["std::collections::HashMap", "std::time::Instant", "std::thread::spawn"]);
         for line in needed {
             assert!(
                 own.contains(line),
-                "{folder}/clippy.toml lacks {line:?}; clippy reads only the nearest one"
+                "the clippy.toml of {name} lacks {line:?}; clippy reads only the nearest one"
             );
         }
     }
@@ -122,7 +127,7 @@ fn the_readme_and_ci_have_the_same_test_command() {
         readme.split("Run Tribunal's own tests:").nth(1).expect("the README says how to run the tests");
     let command = tests.lines().find(|line| line.starts_with("cargo ")).expect("by one command");
     assert!(
-        ci.lines().any(|line| line.trim().starts_with(&format!("step {command} --no-fail-fast"))),
+        ci.lines().any(|line| line.trim() == format!("step {command}")),
         ".ci/run does not run {command:?}"
     );
 }
@@ -141,13 +146,44 @@ fn the_program_does_not_contain_the_directory_of_its_sources() {
     assert_eq!(found, Vec::<PathBuf>::new());
 }
 
+/// Otherwise `cargo test --workspace` would compile again what `cargo run` has built, and all that depends on it.
+#[test]
+fn tests_use_the_libraries_of_the_program_with_the_same_features() {
+    let libraries = |of: &str| -> BTreeSet<String> {
+        let tree = cargo(&format!("tree {of} --edges no-proc-macro --prefix none --format {{p}}:{{f}}"));
+        tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    };
+    let (program, tests) = (libraries("--edges normal"), libraries("--workspace --edges normal,dev"));
+    let different: Vec<&String> = program.difference(&tests).collect();
+    assert!(
+        program.len() > 100 && different.is_empty(),
+        "add their features in harness/Cargo.toml: {different:#?}"
+    );
+}
+
+#[test]
+fn a_test_that_is_ignored_must_name_its_tier() {
+    for (reason, name, is_right) in [
+        (" = \"real: needs root\"", "it_works", true),
+        (" = \"soak: searches\"", "soak_it_works", true),
+        (" = \"soak: searches\"", "it_works", false),
+        (" = \"real: needs root\"", "soak_it_works", false),
+        (" = \"flaky\"", "it_works", false),
+        ("", "it_works", false),
+    ] {
+        let source = format!("#[test] #[ignore{reason}] fn {name}() {{}}");
+        assert_eq!(violations(Path::new("a.rs"), &source).is_empty(), is_right, "{source}");
+    }
+    assert_eq!(violations(Path::new("a.rs"), "#[test] fn soak_it_works() {}").len(), 1);
+}
+
 #[test]
 fn every_dependency_is_documented() {
     let text = read(&root().join("docs/DEPENDENCIES.md"));
     let listed: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
     let metadata = metadata();
-    let packages = metadata.workspace_packages();
+    let packages = &metadata.packages;
     let all = packages.iter().flat_map(|package| &package.dependencies);
     let used: BTreeSet<&str> =
         all.filter(|used| used.path.is_none()).map(|used| used.name.as_str()).collect();
@@ -208,11 +244,37 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness is in the workspace").to_owned()
 }
 
+/// The parts of the output of `cargo metadata` that are used here.
+#[derive(Deserialize)]
+struct Metadata {
+    packages: Vec<Package>,
+}
+
+#[derive(Deserialize)]
+struct Package {
+    name: String,
+    manifest_path: PathBuf,
+    dependencies: Vec<Dependency>,
+}
+
+#[derive(Deserialize)]
+struct Dependency {
+    name: String,
+    kind: Option<String>,
+    path: Option<PathBuf>,
+}
+
+/// Runs cargo in the workspace, without network, and returns its output.
+fn cargo(args: &str) -> String {
+    let mut cargo = Command::new(env!("CARGO"));
+    let output = cargo.args(args.split(' ')).arg("--frozen").current_dir(root()).output();
+    let ended = ProgramResult::of(output.expect("there is cargo"));
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    ended.out
+}
+
 fn metadata() -> Metadata {
-    let mut command = MetadataCommand::new();
-    // With dependencies of dependencies, cargo would need the network.
-    command.manifest_path(root().join("Cargo.toml")).no_deps();
-    command.exec().expect("cargo can describe the workspace it is building")
+    serde_json::from_str(&cargo("metadata --format-version 1 --no-deps")).expect("it is JSON")
 }
 
 fn read(path: &Path) -> String {
@@ -222,9 +284,12 @@ fn read(path: &Path) -> String {
 /// Returns the dependencies on crates of the workspace, including those for tests. A test that needs more belongs to
 /// the harness.
 fn dependencies_of(package: &Package) -> Vec<(String, String)> {
-    let ours =
-        package.dependencies.iter().filter(|used| used.path.is_some() && used.kind != DependencyKind::Build);
-    ours.map(|used| (package.name.to_string(), used.name.clone())).collect()
+    let ours = package
+        .dependencies
+        .iter()
+        .filter(|used| used.path.is_some() && used.kind.as_deref() != Some("build"));
+    let ours = ours.filter(|used| used.name != TIERS || used.kind.as_deref() != Some("dev"));
+    ours.map(|used| (package.name.clone(), used.name.clone())).collect()
 }
 
 fn forbidden(from: &str, to: &str) -> Option<String> {
@@ -238,7 +303,7 @@ fn forbidden(from: &str, to: &str) -> Option<String> {
 
 /// Returns the crates that are not listed; they may have no dependency that would reveal them.
 fn unlisted(metadata: &Metadata) -> Vec<String> {
-    let packages = metadata.workspace_packages();
+    let packages = &metadata.packages;
     let strange =
         packages.iter().filter(|package| DEPENDENCIES.iter().all(|(name, _)| package.name != *name));
     strange.filter_map(|package| forbidden(&package.name, "")).collect()
@@ -248,7 +313,7 @@ fn unlisted(metadata: &Metadata) -> Vec<String> {
 fn sources() -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders: Vec<PathBuf> = metadata()
-        .workspace_packages()
+        .packages
         .iter()
         .map(|package| package.manifest_path.parent().expect("it has a folder").into())
         .collect();
@@ -263,6 +328,7 @@ fn sources() -> Vec<PathBuf> {
         }
     }
     found.sort();
+    found.dedup();
     found
 }
 
@@ -311,6 +377,19 @@ impl SourceVisitor {
         }
     }
 
+    /// The commands of the tiers select tests by their names and by whether they are ignored.
+    fn check_tier(&mut self, function: &syn::ItemFn) {
+        let name = function.sig.ident.to_string();
+        let tier = if name.starts_with("soak_") { "\"soak: " } else { "\"real: " };
+        let is_right = match function.attrs.iter().find(|attribute| attribute.path().is_ident("ignore")) {
+            Some(ignore) => ignore.span().source_text().is_some_and(|text| text.contains(tier)),
+            None => !name.starts_with("soak_"),
+        };
+        if !is_right {
+            self.found_violations.push(format!("{}: {name} needs #[ignore = {tier}…\"]", self.location));
+        }
+    }
+
     fn check_unsafe(&mut self, token: Option<&syn::Token![unsafe]>) {
         let line = token.filter(|_| !self.may_be_unsafe).map(|token| token.span().start().line);
         self.found_violations
@@ -321,6 +400,7 @@ impl SourceVisitor {
 impl<'a> Visit<'a> for SourceVisitor {
     fn visit_item_fn(&mut self, item: &'a syn::ItemFn) {
         self.check_function(&item.sig, &item.block);
+        self.check_tier(item);
         visit::visit_item_fn(self, item);
     }
 

@@ -21,7 +21,7 @@ fn blackout(seed: u64, of: Selector) -> Trial {
 #[test]
 fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
     for of in [Selector::All, Selector::Majority] {
-        each_seed(1..=10, |seed| {
+        each_seed(1..=tiers::scaled(1, 10), |seed| {
             let trial = blackout(seed, of.clone());
             let outcome = trial.run().map_err(|error| error.to_string())?;
             let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
@@ -57,7 +57,7 @@ fn a_cluster_refuses_service_after_a_majority_lost_its_state() {
 
 #[test]
 fn a_minority_recovers_its_state_from_the_others() {
-    each_seed(1..=10, |seed| {
+    each_seed(1..=tiers::scaled(1, 10), |seed| {
         let trial = blackout(seed, Selector::Minority);
         let outcome = trial.run().map_err(|error| error.to_string())?;
         let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;

@@ -1,8 +1,6 @@
 //! Runs in virtual machines: the same seed gives the same history, also for real systems.
 
-use crate::ssh_hosts::skip;
-use crate::systems::skipped;
-use crate::test_program::{ProgramResult, run, share_machine, tribunal, wait_until};
+use crate::test_program::{ProgramResult, run, tribunal, wait_at_most};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use std::fs;
@@ -15,24 +13,15 @@ use tempfile::TempDir;
 /// Where `.ci/tools` unpacks a kernel.
 const UNPACKED: &str = "/opt/tribunal-kernel/boot";
 
-/// Returns the kernel to boot, or `None` if a test must be skipped: without QEMU or a kernel.
-pub fn kernel(test: &str) -> Option<String> {
-    let qemu = format!("qemu-system-{}", std::env::consts::ARCH);
-    if Command::new(&qemu).arg("--version").output().is_err() {
-        skip(test, &format!("there is no {qemu}"));
-        return None;
-    }
+/// Returns the kernel to boot.
+pub fn kernel() -> String {
     let named = std::env::var("TRIBUNAL_KERNEL").ok().filter(|file| !file.is_empty());
     let unpacked = || {
         let files = [UNPACKED, "/boot"].into_iter().filter_map(|folder| fs::read_dir(folder).ok()).flatten();
         let mut files = files.flatten().map(|file| file.path());
         files.find(|path| path.to_str().is_some_and(|path| path.contains("/vmlinuz-")))
     };
-    let kernel = named.or_else(|| Some(unpacked()?.to_str()?.to_owned()));
-    if kernel.is_none() {
-        skip(test, "there is no kernel to boot");
-    }
-    kernel
+    named.or_else(|| Some(unpacked()?.to_str()?.to_owned())).expect("there is a kernel: see .ci/tools")
 }
 
 /// Returns the command of a short test in a machine.
@@ -59,9 +48,21 @@ fn history(run: &Path) -> String {
 }
 
 #[test]
-fn a_seed_repeats_a_run_of_the_reference_node_exactly() {
-    let Some(kernel) = kernel("the reference node in a virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "real: needs QEMU and a kernel"]
+fn a_short_run_in_a_machine_is_replayed_exactly() {
+    let (kernel, store) = (kernel(), TempDir::new().unwrap());
+    let args = ["test", "raft", "--on", "vm", "--kernel", &kernel, "--seed", "1", "--nodes", "1"];
+    let short = ["--nemesis", "none", "--time-limit", "1s", "--rate", "30"];
+    let (_, first) = finish(&mut tribunal(&[&args[..], &short].concat(), store.path()), store.path());
+    let (_, second) = finish(&mut tribunal(&["replay", first.to_str().unwrap()], store.path()), store.path());
+    assert!(first != second && history(&first) == history(&second), "{first:?} {second:?}");
+}
+
+#[test]
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_seed_repeats_a_run_of_the_reference_node_exactly() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let (first, first_run) = run_in_machine("raft", "1", &kernel, store.path());
     assert!(first.out.contains("reproduce:  tribunal test raft --on vm --seed 1"), "{}", first.transcript());
     let replayed = run(&["replay", first_run.to_str().unwrap()], store.path());
@@ -73,14 +74,11 @@ fn a_seed_repeats_a_run_of_the_reference_node_exactly() {
 }
 
 #[test]
-fn a_seed_repeats_runs_of_etcd_and_postgresql_exactly() {
-    let Some(kernel) = kernel("databases in a virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
-    for (system, program, workload) in [("etcd", "etcd", "register"), ("postgres", "pg_ctlcluster", "append")]
-    {
-        if skipped("databases in a virtual machine", program) {
-            continue;
-        }
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_seed_repeats_runs_of_etcd_and_postgresql_exactly() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
+    for (system, workload) in [("etcd", "register"), ("postgres", "append")] {
         let args = ["test", system, "--on", "vm", "--kernel", &kernel, "--seed", "1", "--workload", workload];
         let short = ["--nodes", "1", "--nemesis", "none", "--time-limit", "1s"];
         let ended = run(&[&args[..], &short].concat(), store.path());
@@ -95,9 +93,10 @@ fn a_seed_repeats_runs_of_etcd_and_postgresql_exactly() {
 }
 
 #[test]
-fn a_machine_that_is_booted_again_gives_the_same_run() {
-    let Some(kernel) = kernel("a virtual machine without a cache") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_machine_that_is_booted_again_gives_the_same_run() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let (_, saved) = run_in_machine("raft", "5", &kernel, store.path());
     let mut test = test_in_machine("raft", "5", &kernel, store.path());
     let (_, booted) = finish(test.env("XDG_CACHE_HOME", "/dev/null/missing"), store.path());
@@ -105,15 +104,15 @@ fn a_machine_that_is_booted_again_gives_the_same_run() {
 }
 
 #[test]
-fn an_interrupted_run_is_undecided_and_keeps_its_history() {
-    let Some(kernel) = kernel("an interrupted run in a virtual machine") else { return };
-    let _shared = share_machine();
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_an_interrupted_run_is_undecided_and_keeps_its_history() {
+    let kernel = kernel();
     let interrupt_at = |progress: &str| {
         let store = TempDir::new().unwrap();
         let args = ["test", "raft", "--on", "vm", "--kernel", &kernel, "--nodes", "3", "--time-limit", "10m"];
         let mut test = tribunal(&args, store.path());
         let child = test.process_group(0).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        wait_until("the machine shows its progress", 300, || {
+        wait_at_most(600, "the machine shows its progress", || {
             fs::read_to_string(store.path().join("latest/console.log"))
                 .is_ok_and(|text| text.contains(progress))
         });
@@ -131,9 +130,10 @@ fn an_interrupted_run_is_undecided_and_keeps_its_history() {
 }
 
 #[test]
-fn a_run_branches_at_a_time_and_each_branch_repeats_exactly() {
-    let Some(kernel) = kernel("branches of a run in a virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_run_branches_at_a_time_and_each_branch_repeats_exactly() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let (_, original) = run_in_machine("raft", "6", &kernel, store.path());
     let [first, again, other] = ["2.5s:1", "2500ms:1", "2.5s:2"].map(|branch| {
         let mut test = test_in_machine("raft", "6", &kernel, store.path());
@@ -158,9 +158,10 @@ fn a_run_branches_at_a_time_and_each_branch_repeats_exactly() {
 }
 
 #[test]
-fn a_shell_sees_the_recorded_run_at_the_chosen_time() {
-    let Some(kernel) = kernel("a shell in a virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_shell_sees_the_recorded_run_at_the_chosen_time() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let (_, directory) = run_in_machine("raft", "4", &kernel, store.path());
     let args = ["replay", directory.to_str().unwrap(), "--until", "2s", "--shell"];
     let mut shell = tribunal(&args, store.path());
@@ -187,12 +188,10 @@ const LOST_WRITES: &str =
     "test redis --on vm --workload set --nemesis partition:primaries --nemesis-interval 2s --time-limit 7s";
 
 #[test]
-fn a_lost_write_of_redis_is_repeated_exactly() {
-    let Some(kernel) = kernel("Redis in a virtual machine") else { return };
-    if Command::new("redis-server").arg("--version").output().is_err() {
-        return skip("Redis in a virtual machine", "there is no redis-server");
-    }
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_lost_write_of_redis_is_repeated_exactly() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let command: Vec<&str> = LOST_WRITES.split(' ').chain(["--kernel", &kernel]).collect();
     // Another build takes another course, in which a seed may lose nothing.
     let mut runs = ["1", "2", "3", "4"]
@@ -214,9 +213,10 @@ fn assert_replay_is_exact(recorded: &Path, store: &Path, kernel: &str) {
 }
 
 #[test]
-fn the_smallest_run_with_an_anomaly_is_exact_too() {
-    let Some(kernel) = kernel("a smaller run in a virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_the_smallest_run_with_an_anomaly_is_exact_too() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let args = ["test", "raft", "--on", "vm", "--kernel", &kernel, "--seed", "1", "--nodes", "1"];
     let bug =
         ["--workload", "append", "--bug", "own-appends-unseen", "--nemesis", "none", "--time-limit", "1s"];
@@ -235,9 +235,10 @@ fn the_smallest_run_with_an_anomaly_is_exact_too() {
 }
 
 #[test]
-fn delayed_threads_show_a_race_that_repeats_exactly() {
-    let Some(kernel) = kernel("a race in a virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_delayed_threads_show_a_race_that_repeats_exactly() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/unlocked_counter");
     let (definition, program) = (store.path().join("counter.toml"), store.path().join("counter"));
     fs::copy(source.join("counter.toml"), &definition).unwrap();
@@ -258,9 +259,10 @@ fn delayed_threads_show_a_race_that_repeats_exactly() {
 }
 
 #[test]
-fn a_run_of_another_machine_is_not_repeated() {
-    let Some(kernel) = kernel("a run of another virtual machine") else { return };
-    let (_shared, store) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs virtual machines for a long time"]
+fn soak_a_run_of_another_machine_is_not_repeated() {
+    let kernel = kernel();
+    let store = TempDir::new().unwrap();
     let (_, directory) = run_in_machine("raft", "3", &kernel, store.path());
     let file = directory.join("test.json");
     let text = fs::read_to_string(&file).unwrap();
@@ -272,10 +274,8 @@ fn a_run_of_another_machine_is_not_repeated() {
 }
 
 #[test]
+#[ignore = "real: needs QEMU and a kernel"]
 fn a_missing_kernel_is_reported_with_advice() {
-    if kernel("a missing kernel").is_none() {
-        return;
-    }
     let store = TempDir::new().unwrap();
     for args in [&["doctor", "--on", "vm"][..], &["test", "raft", "--on", "vm"]] {
         let refused = run(&[args, &["--kernel", "/missing/vmlinuz"]].concat(), store.path());

@@ -1,7 +1,6 @@
 //! Runs in virtual machines with programs that no package of the host contains.
 
-use crate::ssh_hosts::skip;
-use crate::test_program::{ProgramResult, install_script, share_machine, tribunal};
+use crate::test_program::{ProgramResult, install_script, tribunal};
 use crate::vm::kernel;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,14 +33,12 @@ fn create_environment(directory: &Path) -> Option<PathBuf> {
 }
 
 #[test]
-fn a_virtual_environment_of_python_works_in_a_machine() {
-    let name = "a virtual environment in a virtual machine";
-    let Some(kernel) = kernel(name) else { return };
-    let (_shared, folder) = (share_machine(), TempDir::new().unwrap());
+#[ignore = "soak: runs Python in a virtual machine"]
+fn soak_a_virtual_environment_of_python_works_in_a_machine() {
+    let kernel = kernel();
+    let folder = TempDir::new().unwrap();
     let environment = folder.path().join("venv");
-    let Some(modules) = create_environment(&environment) else {
-        return skip(name, "python3 cannot create a virtual environment");
-    };
+    let modules = create_environment(&environment).expect("python3 can create a virtual environment");
     // Only this environment has the service and its client as modules. One script names its interpreter, as those that pip
     // installs, and the other finds it as after `activate`.
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../targets/systems/examples/kv");

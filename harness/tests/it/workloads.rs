@@ -109,7 +109,7 @@ fn each_workload_has_the_documented_mix_of_operations() {
             "election" => &[(Leader, 100)],
             other => panic!("the mix of {other} is missing here"),
         };
-        let seen = shares(&run(entry, ServiceProfile::PERFECT, 60, 1));
+        let seen = shares(&run(entry, ServiceProfile::PERFECT, tiers::scaled(20, 60), 1));
         let near =
             |(kind, share): &(CallKind, usize)| seen.get(kind).is_some_and(|seen| seen.abs_diff(*share) <= 3);
         assert!(
@@ -130,8 +130,9 @@ fn each_workload_is_valid_on_the_store_and_reads_every_key_at_the_end() {
             (3, ServiceProfile::SLOW),
             (4, ServiceProfile::UNRELIABLE),
         ] {
-            let history = run(entry, behaviour, 20, seed);
-            let again = run(entry, behaviour, 20, seed);
+            let seconds = tiers::scaled(2, 20);
+            let history = run(entry, behaviour, seconds, seed);
+            let again = run(entry, behaviour, seconds, seed);
             assert_eq!(history.digest(), again.digest(), "{}, seed {seed}", entry.name);
             let workload = entry.workload(&Settings::default(), None, Rng::new(0)).expect("it fits");
             let checkers: Vec<_> = workload.checkers.iter().map(AsRef::as_ref).collect();
@@ -205,7 +206,7 @@ fn store_and_workload_agree_on_the_accounts_of_the_bank() {
     );
 }
 
-/// The number of short runs of each protocol and workload, unless `TRIBUNAL_SEEDS` is set.
+/// The number of short runs of each protocol and workload in the soak tier, unless `TRIBUNAL_SEEDS` is set.
 const SEEDS: u64 = 4;
 /// The same for Raft, which shares its store with other protocols.
 const SEEDS_OF_RAFT: u64 = 8;
@@ -220,31 +221,31 @@ fn every_protocol_is_valid_with_every_supported_workload() {
     let seeds = variable("TRIBUNAL_SEEDS").map(|seeds| seeds.parse().expect("TRIBUNAL_SEEDS is a number"));
     let mut runs = Vec::new();
     for protocol in PROTOCOLS.iter().filter(|protocol| wanted("TRIBUNAL_PROTOCOL", protocol.name)) {
-        let usual = if protocol.name == "raft" { SEEDS_OF_RAFT } else { SEEDS };
+        let usual = tiers::scaled(1, if protocol.name == "raft" { SEEDS_OF_RAFT } else { SEEDS });
         for workload in checkable_workloads(protocol).filter(|entry| wanted("TRIBUNAL_WORKLOAD", entry.name))
         {
             runs.extend((1..=seeds.unwrap_or(usual)).map(|seed| (protocol, workload, seed)));
         }
     }
     assert!(!runs.is_empty(), "nothing to run");
-    println!("{} runs, each twice", runs.len());
     each_seed(0..runs.len() as u64, |number| {
         let (protocol, workload, seed) = runs[number as usize];
         let what = format!("{} of {}, seed {seed}", workload.name, protocol.name);
         let trial = Trial {
             workload: workload.name,
-            retry: protocol.detects_retries && seed % 2 == 0,
-            time: Duration::from_secs(8),
+            retry: protocol.detects_retries && number % 2 == 1,
+            time: Duration::from_secs(tiers::scaled(2, 8)),
+            rate: tiers::scaled(40.0, 200.0),
             ..Trial::of(protocol.name, seed)
         };
         let run = || trial.run().map_err(|error| format!("{what}: {error}"));
-        let (first, second) = (run()?, run()?);
-        if first.history.digest() != second.history.digest() {
+        let first = run()?;
+        if tiers::is_soak() && first.history.digest() != run()?.history.digest() {
             return Err(format!("{what}: two runs, two digests"));
         }
         let analysis = trial.check(&first).map_err(|error| format!("{what}: {error}"))?;
         let bad = analysis.reports.iter().find(|report| {
-            // In eight seconds, not every requested fault takes place.
+            // In so short a run, not every requested fault takes place.
             report.verdict != Verdict::Valid && report.checker != "coverage"
         });
         match bad {

@@ -11,7 +11,7 @@ use tribunal::trial::Trial;
 #[test]
 fn local_reads_are_sequentially_consistent_and_not_linearizable() {
     let names: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
-    each_seed(1..=20, |seed| {
+    each_seed(1..=tiers::scaled(2, 20), |seed| {
         let trial = Trial { time: Duration::from_secs(8), ..Trial::of("zab", seed) };
         let outcome = trial.run().map_err(|error| error.to_string())?;
         let analysis = trial.check(&outcome).map_err(|error| error.to_string())?;
@@ -29,14 +29,14 @@ fn local_reads_are_sequentially_consistent_and_not_linearizable() {
     });
     let names = names.into_inner().expect("no test panics");
     println!("violations of linearizability: {names:?}");
-    assert!(names.contains_key("stale read"), "no stale read in 20 seeds, but {names:?}");
+    assert!(names.contains_key("stale read"), "no stale read but {names:?}");
 }
 
 #[test]
 fn zab_violates_linearizability_if_it_is_expected() {
     let store = tempfile::tempdir().expect("a directory");
     let run_with = |expect: &[&str]| {
-        let args = ["test", "zab", "--on", "sim", "--seed", "1", "--time-limit", "20s"];
+        let args = ["test", "zab", "--on", "sim", "--seed", "1", "--time-limit", "10s"];
         let faults = ["--nemesis", "partition,packets", "--nemesis-interval", "1s"];
         test_program::run(&[&args[..], &faults, expect].concat(), store.path())
     };

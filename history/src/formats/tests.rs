@@ -397,7 +397,15 @@ fn random_bytes_are_rejected_by_every_reader() {
         let mut rng = Rng::new(seed);
         let bytes: Vec<u8> = (0..rng.below(300)).map(|_| rng.bits() as u8).collect();
         for format in Format::ALL {
-            let _ = outcome(format, &bytes[..]);
+            let mut events = 0;
+            let end = scan(format, &bytes[..], &Options::default(), |_, _| {
+                events += 1;
+                Ok(())
+            });
+            // A reader may take a file without a line end for a record that was cut off.
+            let is_rejected =
+                end.is_err() || bytes.is_empty() || end.is_ok_and(|scanned| scanned.torn.is_some());
+            assert!(is_rejected && events == 0, "{format}, seed {seed}: {events} events in {bytes:?}");
         }
     }
 }

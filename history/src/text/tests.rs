@@ -188,13 +188,18 @@ fn parse_reverses_show_for_every_call() {
 #[test]
 fn the_parser_never_panics() {
     let whole: Vec<char> = "p0:[ak0=1 rk0[1,2] poll{k0@4:1}][0,?]!7;A:r{}∅?;T1@Bnil-".chars().collect();
-    for seed in 0..20_000 {
+    let (seeds, mut accepted) = (tiers::scaled(2_000, 20_000), 0);
+    for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let mut text: Vec<char> = written(&any_history(seed % 50)).chars().take(60).collect();
         for _ in 0..=rng.below(6) {
             let at = rng.below(text.len() as u64) as usize;
             text[at] = whole[rng.below(whole.len() as u64) as usize];
         }
-        let _ = parse(&text.into_iter().collect::<String>());
+        accepted += u32::from(parse(&text.into_iter().collect::<String>()).is_ok());
     }
+    assert!(
+        (1..seeds / 2).contains(&u64::from(accepted)),
+        "most damage is an error, but {accepted} texts were accepted"
+    );
 }

@@ -126,10 +126,9 @@ mod tests {
                           sys.stdin.read()";
 
     #[test]
+    #[ignore = "real: needs the right to trace processes, and python3"]
     fn clocks_that_could_not_be_restored_are_restored_by_the_next_attempt() {
-        if let Err(why) = linux::clock::check_support() {
-            return crate::skip(&why);
-        }
+        linux::clock::check_support().unwrap();
         let mut child = Command::new("sleep").arg("60").spawn().unwrap();
         let mut tracer = Command::new("python3");
         tracer.args(["-c", TRACER, &child.id().to_string()]).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -149,7 +148,7 @@ mod tests {
         let restored = clocks.restore();
         child.kill().unwrap();
         child.wait().unwrap();
-        let Ok(Some(refused)) = traced else { return crate::skip("python3 cannot trace a process") };
+        let refused = traced.unwrap().expect("python3 can trace a process");
         assert!(matches!(refused, Some(Err(ClockError::Refused { .. }))), "{refused:?}");
         assert!(matches!(restored, Some(Ok(_))), "{restored:?}");
         assert!(clocks.restore().is_none(), "nothing is left to restore");
@@ -166,13 +165,12 @@ mod tests {
                            \x20   print(time.monotonic_ns(), flush=True)";
 
     #[test]
+    #[ignore = "real: needs the right to trace processes, and python3"]
     fn a_child_that_was_forked_while_the_clock_was_slow_shows_the_true_time_after_the_repair() {
-        if let Err(why) = linux::clock::check_support() {
-            return crate::skip(&why);
-        }
+        linux::clock::check_support().unwrap();
         let mut parent = Command::new("python3");
         parent.args(["-c", FORKING]).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let Ok(mut parent) = parent.spawn() else { return crate::skip("there is no python3") };
+        let mut parent = parent.spawn().expect("there is python3");
         let mut input = parent.stdin.take().unwrap();
         let mut output = BufReader::new(parent.stdout.take().unwrap()).lines().map_while(Result::ok);
         // The command may be a script that executes the interpreter, which would then begin with true clocks.

@@ -160,12 +160,11 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs root and control groups"]
     fn limits_have_an_effect_until_they_are_removed() {
         let limits = [Limit::Cpu { permille: 100 }, Limit::Freeze];
         let test = name("test").unwrap();
-        if let Err(why) = limits.into_iter().try_for_each(|limit| cgroup::check_support(&test, limit)) {
-            return crate::skip(&why);
-        }
+        limits.into_iter().try_for_each(|limit| cgroup::check_support(&test, limit)).unwrap();
         let mut command = std::process::Command::new("/bin/sh");
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
         let mut child = command.args(["-c", "setsid sleep 60 & while :; do :; done"]).spawn().unwrap();

@@ -195,10 +195,9 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs root"]
     fn a_node_that_bypasses_a_cut_by_a_second_address_is_reported() {
-        if !is_privileged() {
-            return crate::skip("only root can create network namespaces");
-        }
+        assert!(is_privileged(), "only root can create network namespaces");
         let (known, other, peer) = (ip("10.99.0.1"), ip("10.99.0.9"), ip("10.99.0.2"));
         let (here, there) = machines();
         let listener = there.inside(|| TcpListener::bind((peer, PORT)).unwrap()).unwrap();

@@ -19,12 +19,3 @@ pub mod scheduling;
 pub mod sync_counter;
 pub mod terminal;
 pub mod virtual_machine;
-
-/// Reports a skipped test on standard error itself, because the test harness hides `eprintln!` of tests that pass.
-#[cfg(test)]
-fn skip(missing: &str) {
-    assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: {missing}");
-    let test = std::thread::current().name().unwrap_or("a test").to_owned();
-    let _unwritten =
-        std::io::Write::write_all(&mut std::io::stderr(), format!("skipped: {test}: {missing}\n").as_bytes());
-}

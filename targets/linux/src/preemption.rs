@@ -153,7 +153,6 @@ fn checked(result: libc::c_long) -> io::Result<()> {
 mod tests {
     use super::*;
     use std::process::{Child, Command};
-    use std::time::Instant;
 
     /// A process that computes without end, and is killed on drop.
     struct Busy(Child);
@@ -179,12 +178,10 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs the rights to trace processes and to use perf events"]
     fn a_timer_runs_only_while_its_thread_executes() {
         let busy = Busy::start();
-        let (other, own) = match (ExecutionTimer::new(busy.0.id()), ExecutionTimer::new(0)) {
-            (Ok(other), Ok(own)) => (other, own),
-            (Err(why), _) | (_, Err(why)) => return crate::skip(&format!("execution timers: {why}")),
-        };
+        let (other, own) = (ExecutionTimer::new(busy.0.id()).unwrap(), ExecutionTimer::new(0).unwrap());
         own.start(Duration::from_millis(20)).unwrap();
         for _ in 0..3 {
             other.start(Duration::from_millis(2)).unwrap();
@@ -194,6 +191,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs the rights to trace processes and to use perf events"]
     fn a_held_thread_stands_still_and_goes_on() {
         let busy = Busy::start();
         let process = Process::of(busy.0.id()).unwrap();
@@ -201,17 +199,16 @@ mod tests {
             let text = std::fs::read_to_string(format!("/proc/{}/schedstat", process.pid)).unwrap();
             text.split(' ').next().unwrap().parse::<u64>().unwrap()
         };
-        let begin = Instant::now();
-        let held = std::thread::spawn(move || hold(process, process.pid, Duration::from_millis(400)));
-        sleep(Duration::from_millis(100));
-        let before = used();
-        sleep(Duration::from_millis(200));
-        let during = used() - before;
-        match held.join().unwrap() {
-            Err(why) if why.raw_os_error() == Some(libc::EPERM) => return crate::skip("ptrace"),
-            held => held.unwrap(),
+        let is_stopped = || {
+            let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.pid)).unwrap();
+            stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('t'))
+        };
+        let held = std::thread::spawn(move || hold(process, process.pid, Duration::from_secs(1)));
+        while !is_stopped() {
+            assert!(!held.is_finished(), "it was never stopped: {:?}", held.join());
+            sleep(Duration::from_millis(1));
         }
-        assert!(begin.elapsed() < Duration::from_secs(5) && during == 0, "{during} ns");
+        held.join().unwrap().unwrap();
         let after = used();
         while used() == after {
             std::thread::yield_now();

@@ -115,13 +115,11 @@ mod tests {
     use std::process::Command;
 
     #[test]
+    #[ignore = "real: needs root and tracepoints"]
     fn syncs_of_later_children_are_counted_and_no_others() {
         // Another thread, so that no other test adds to the count.
         let count = std::thread::spawn(|| {
-            let counter = match SyncCounter::new() {
-                Ok(counter) => counter,
-                Err(why) => return crate::skip(&format!("tracepoints: {why}")),
-            };
+            let counter = SyncCounter::new().unwrap();
             let file = std::env::temp_dir().join(format!("tribunal-syncs-{}", std::process::id()));
             std::fs::write(&file, "x").unwrap();
             assert_eq!(counter.read().unwrap(), 0);

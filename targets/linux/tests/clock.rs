@@ -9,9 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tribunal_linux::clock::{
-    ClockChange, ClockError, ClockObserver, Jump, Restored, Shift, Skew, check_support,
-};
+use tribunal_linux::clock::{ClockChange, ClockError, ClockObserver, Jump, Restored, Shift, Skew};
 
 const SECOND: i64 = 1_000_000_000;
 /// The maximum time between two ticks, at which the coarse clocks advance.
@@ -127,22 +125,6 @@ fn rate(rate_ppm: u32) -> ClockChange {
     ClockChange { rate_ppm, ..ClockChange::STEADY }
 }
 
-/// Returns whether clock faults work on this machine; reports if not.
-fn able() -> bool {
-    let able = check_support();
-    if let Err(why) = &able {
-        skip(why);
-    }
-    able.is_ok()
-}
-
-/// Reports a skipped test on standard error itself, because the test harness hides `eprintln!` of tests that pass.
-fn skip(missing: &str) {
-    assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: {missing}");
-    let test = std::thread::current().name().unwrap_or("a test").to_owned();
-    std::io::stderr().write_all(format!("skipped: {test}: {missing}\n").as_bytes()).unwrap();
-}
-
 /// Readings of the machine's own clocks, to check later that they have advanced by the same time.
 struct Host(i64, Instant, i64);
 
@@ -160,10 +142,8 @@ impl Host {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_wall_clock_jumps_and_the_machines_own_does_not() {
-    if !able() {
-        return;
-    }
     let (host, mut process) = (Host::look(), ClockProcess::new());
     let mut skew = Skew::attach(process.pid()).unwrap();
     println!("stopped for {:?}", skew.stopped_for());
@@ -200,10 +180,8 @@ fn a_wall_clock_jumps_and_the_machines_own_does_not() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn changes_of_the_rate_cause_no_jump() {
-    if !able() {
-        return;
-    }
     let (host, mut process) = (Host::look(), ClockProcess::new());
     let skew = Skew::attach(process.pid()).unwrap();
     for (ppm, factor) in [(1_200_000, 1.2), (500_000, 0.5), (0, 0.0), (1_000_000, 1.0)] {
@@ -234,10 +212,8 @@ fn changes_of_the_rate_cause_no_jump() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_monotonic_clock_that_is_ahead_stays_ahead() {
-    if !able() {
-        return;
-    }
     let mut process = ClockProcess::new();
     let before = (Instant::now(), process.exactly());
     let mut skew = Skew::attach(process.pid()).unwrap();
@@ -290,10 +266,8 @@ fn make_its_vdso_jump(pid: i32) {
 
 #[cfg(target_arch = "x86_64")]
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_vdso_function_that_only_jumps_is_replaced_at_its_target() {
-    if !able() {
-        return;
-    }
     let mut process = ClockProcess::new();
     make_its_vdso_jump(process.pid());
     let first = Skew::attach(process.pid()).unwrap();
@@ -310,10 +284,8 @@ fn a_vdso_function_that_only_jumps_is_replaced_at_its_target() {
 /// Its threads start and end, read clocks all the time, and are interrupted by signals with handlers that read clocks
 /// as well.
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_hundred_changes_under_load_do_not_disturb_the_process() {
-    if !able() {
-        return;
-    }
     let mut hammer = ClockProcess::start(example().to_str().unwrap(), &["hammer"]);
     let (mut changes, mut stopped) = (0, Duration::ZERO);
     for round in 0..15 {
@@ -336,10 +308,8 @@ fn a_hundred_changes_under_load_do_not_disturb_the_process() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn restoring_under_load_does_not_disturb_the_process() {
-    if !able() {
-        return;
-    }
     let mut hammer = ClockProcess::start(example().to_str().unwrap(), &["hammer"]);
     for _ in 0..50 {
         let mut skew = Skew::attach(hammer.pid()).unwrap();
@@ -352,10 +322,8 @@ fn restoring_under_load_does_not_disturb_the_process() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_second_skew_takes_over_changed_clocks() {
-    if !able() {
-        return;
-    }
     let mut process = ClockProcess::new();
     let first = Skew::attach(process.pid()).unwrap();
     first.change(by(7 * SECOND), ClockChange::STEADY).unwrap();
@@ -370,10 +338,8 @@ fn a_second_skew_takes_over_changed_clocks() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn changed_clocks_are_observed_once_the_process_has_read_them() {
-    if !able() {
-        return;
-    }
     let mut process = ClockProcess::new();
     let mut observer = ClockObserver::new(process.pid());
     let mut ahead = || observer.times().map(|times| (times.wall_ns - wall() + SECOND / 2).div_euclid(SECOND));
@@ -392,10 +358,8 @@ fn changed_clocks_are_observed_once_the_process_has_read_them() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn dropping_a_skew_restores_the_clocks() {
-    if !able() {
-        return;
-    }
     let mut process = ClockProcess::new();
     let skew = Skew::attach(process.pid()).unwrap();
     skew.change(by(7 * SECOND), ClockChange::STEADY).unwrap();
@@ -422,10 +386,8 @@ fn soon(done: impl Fn() -> bool) {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_stopped_process_stays_stopped_and_resumes_with_changed_clocks() {
-    if !able() {
-        return;
-    }
     let mut process = ClockProcess::new();
     let pid = process.pid();
     signal(pid, "STOP");
@@ -446,10 +408,8 @@ fn a_stopped_process_stays_stopped_and_resumes_with_changed_clocks() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_process_killed_meanwhile_is_reported_and_can_still_be_reaped() {
-    if !able() {
-        return;
-    }
     for delay in 0..200 {
         let mut hammer = ClockProcess::start(example().to_str().unwrap(), &["hammer"]);
         let pid = hammer.pid();
@@ -474,10 +434,8 @@ fn a_process_killed_meanwhile_is_reported_and_can_still_be_reaped() {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes"]
 fn a_process_that_may_not_be_traced_is_refused() {
-    if !able() {
-        return;
-    }
     let own = i32::try_from(std::process::id()).unwrap();
     assert!(Skew::attach(own).unwrap_err().to_string().contains("cannot trace itself"));
     // Not even root may trace a kernel thread. In a container, pid 2 may be an ordinary process.
@@ -487,21 +445,8 @@ fn a_process_that_may_not_be_traced_is_refused() {
     }
 }
 
-/// Returns whether a program is installed; reports if not.
-fn installed(program: &str) -> bool {
-    let there = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-    let there = there.is_ok_and(|status| status.success());
-    if !there {
-        skip(&format!("{program} is not installed"));
-    }
-    there
-}
-
 /// Tests a program that answers each line with the time of day in seconds, as returned by several of its functions.
 fn check_interpreter(program: &str, script: &[&str]) {
-    if !able() || !installed(program) {
-        return;
-    }
     let mut process = ClockProcess::start(program, script);
     let shown =
         |process: &mut ClockProcess| process.read().iter().map(|s| s - wall() / SECOND).collect::<Vec<_>>();
@@ -520,6 +465,7 @@ fn check_interpreter(program: &str, script: &[&str]) {
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes, python3 and perl"]
 fn clock_faults_work_in_python() {
     let script = "import sys, time, datetime
 for line in sys.stdin: print(time.time(), datetime.datetime.now().timestamp(), flush=True)";
@@ -527,6 +473,7 @@ for line in sys.stdin: print(time.time(), datetime.datetime.now().timestamp(), f
 }
 
 #[test]
+#[ignore = "real: needs the right to trace processes, python3 and perl"]
 fn clock_faults_work_in_perl() {
     let script = "use Time::HiRes; $| = 1; while (<STDIN>) { print time, ' ', Time::HiRes::time, \"\\n\" }";
     check_interpreter("perl", &["-e", script]);
@@ -534,10 +481,8 @@ fn clock_faults_work_in_perl() {
 
 /// The child is forked by a process with changed clocks, and later changes of its parent's clocks reach it.
 #[test]
+#[ignore = "real: needs the right to trace processes, python3 and perl"]
 fn a_child_forked_later_shares_the_clocks_of_its_parent() {
-    if !able() || !installed("perl") {
-        return;
-    }
     let script = "$| = 1; <STDIN>; print \"0\\n\"; <STDIN>; \
                   if (fork == 0) { while (1) { print time, \"\\n\"; last if not defined <STDIN> } } else { wait }";
     let mut process = ClockProcess::start("perl", &["-e", script]);

@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 use toy::{Bench, Toy, cut, installed, kill, link, nodes, processes, start, toy, wait_until};
 use tribunal_live::LocalCluster;
@@ -346,10 +346,9 @@ fn a_node_that_announces_invalid_addresses_fails_at_once() {
     let directory = TempDir::new().unwrap();
     let system = Arc::new(WithInvalidAddresses(Toy { program: toy() }));
     let mut cluster = LocalCluster::new(system, 1, directory.path().join("run"), 7);
-    let begin = Instant::now();
     let error = cluster.start().unwrap_err().to_string();
     assert!(error.contains("invalid addresses: the ready file has no line"), "{error}");
-    assert!(begin.elapsed() < Duration::from_secs(8), "it should not wait for the time limit of 20 s");
+    assert!(!error.contains("within"), "it should not wait for the time limit: {error}");
     assert_eq!(processes(directory.path()), 0);
 }
 

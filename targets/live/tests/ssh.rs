@@ -1,7 +1,5 @@
 //! Runs clusters of the toy system on hosts with an sshd: five network namespaces that `scripts/ssh-machines`
 //! creates.
-//!
-//! Needs root and sshd. Without them every test is skipped with a message; in CI that is a failure.
 
 #![expect(clippy::unwrap_used, reason = "a failed test should report the line")]
 
@@ -15,7 +13,6 @@ use history::{
     ProcessId, Reply, Value,
 };
 use std::fs;
-use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Arc;
@@ -29,14 +26,14 @@ type Test = (&'static str, fn(&Path));
 
 const TESTS: &[Test] = &[
     ("unknown_hosts_and_unauthorized_keys_are_refused", trust),
-    ("every_common_kind_of_key_logs_in", keys),
+    ("soak_every_common_kind_of_key_logs_in", keys),
     ("a_password_an_ssh_agent_and_sudo_work", other_logins),
-    ("host_keys_are_looked_up_as_ssh_does", sshd::host_keys),
-    ("a_new_host_is_added_with_the_line_that_ssh_would_append", sshd::new_hosts),
-    ("all_keys_of_an_ssh_agent_are_tried", sshd::many_keys),
-    ("a_certificate_beside_a_key_logs_in", sshd::certificates),
+    ("soak_host_keys_are_looked_up_as_ssh_does", sshd::host_keys),
+    ("soak_a_new_host_is_added_with_the_line_that_ssh_would_append", sshd::new_hosts),
+    ("soak_all_keys_of_an_ssh_agent_are_tried", sshd::many_keys),
+    ("soak_a_certificate_beside_a_key_logs_in", sshd::certificates),
     ("ssh_config_determines_the_address_of_a_host", sshd::settings),
-    ("a_passphrase_is_prompted_for_once", sshd::passphrases),
+    ("soak_a_passphrase_is_prompted_for_once", sshd::passphrases),
     ("every_host_reports_which_faults_are_available", doctor),
     ("a_cluster_serves_clients_and_leaves_nothing_behind", serves),
     ("a_partition_blocks_peers_but_not_clients", partition),
@@ -46,9 +43,9 @@ const TESTS: &[Test] = &[
     ("resource_limits_have_an_effect_and_no_control_group_is_left", pressure),
     ("a_lost_connection_is_restored_with_its_faults", lost),
     ("nothing_is_left_on_a_host_whose_connection_is_lost_at_the_end", lost_at_the_end),
-    ("a_killed_agent_leaves_no_mount_and_its_node_is_restarted", lossy),
+    ("soak_a_killed_agent_leaves_no_mount_and_its_node_is_restarted", lossy),
     ("hosts_repair_themselves_when_the_controller_is_killed", killed_controller),
-    ("hosts_repair_themselves_when_the_controller_stops_responding", silent_controller),
+    ("soak_hosts_repair_themselves_when_the_controller_stops_responding", silent_controller),
     ("hosts_repair_themselves_when_their_agents_are_killed", killed_agents),
     ("two_runs_do_not_share_a_host", shared),
     ("leftovers_are_cleaned_unless_a_run_uses_the_host", cleaning),
@@ -84,43 +81,16 @@ fn main() -> ExitCode {
         let rows = probe(&hosts(Path::new(&machines))[..1], &with_agent).unwrap();
         return if rows.iter().any(|row| row.able.is_ok()) { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
-    let wanted: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
-    let tests = TESTS.iter().filter(|(name, _)| wanted.iter().all(|wanted| name.contains(wanted)));
-    // Another `cargo test` may use the namespaces, whose names are fixed.
-    if tests.clone().next().is_none() {
-        return ExitCode::SUCCESS;
-    }
-    let machines = machines();
-    let mut failed = false;
-    for (name, test) in tests {
-        match &machines {
-            Err(why) => {
-                println!("skipped: {name}: {why}");
-                // In CI nothing may be skipped.
-                failed |= std::env::var_os("CI").is_some();
-            }
-            Ok(Machines(directory)) => {
-                let (begin, directory) = (Instant::now(), directory.path().join("machines"));
-                let passed = catch_unwind(|| test(&directory)).is_ok();
-                let result = if passed { "ok" } else { "FAILED" };
-                println!("test {name} ... {result} ({:.1} s)", begin.elapsed().as_secs_f64());
-                failed |= !passed;
-            }
-        }
-    }
-    if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    let test = |(name, test): &'static Test| -> tiers::NamedTest {
+        ((*name).to_owned(), Box::new(|| test(&machines().0.path().join("machines"))))
+    };
+    tiers::run_in_main_thread("needs root and sshd", TESTS.iter().map(test).collect())
 }
 
-fn machines() -> Result<Machines, String> {
-    if !nix::unistd::geteuid().is_root() {
-        return Err("network namespaces need root".to_owned());
-    }
-    if !Path::new("/usr/sbin/sshd").exists() {
-        return Err("sshd is not installed (apt-get install openssh-server)".to_owned());
-    }
+fn machines() -> Machines {
     let machines = Machines(TempDir::new().unwrap());
-    assert!(script("up", &machines.0.path().join("machines")), "the namespaces cannot be created");
-    Ok(machines)
+    assert!(script("up", &machines.0.path().join("machines")), "the hosts cannot be created");
+    machines
 }
 
 fn script(what: &str, directory: &Path) -> bool {

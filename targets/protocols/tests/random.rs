@@ -12,7 +12,6 @@ use tribunal_protocols::{
     Bug, ClusterInvariants, Compaction, Effect, Input, Options, Protocol, RequestId, Role,
 };
 
-const SEEDS: u64 = 200;
 /// The number of seeds for each planted bug. Some bugs need a rare sequence of faults, and any change in the
 /// use of random numbers gives other sequences.
 const BUG_SEEDS: u64 = 400;
@@ -67,7 +66,8 @@ const NEED_OTHER_MEMBERS: &[Bug] =
 #[test]
 fn no_violation_without_a_planted_bug() {
     let (mut writes, mut reads, mut leaders) = (0, 0, 0);
-    for seed in 0..SEEDS {
+    let seeds: u64 = tiers::scaled(8, 200);
+    for seed in 0..seeds {
         let mut simulation = Simulation::new(seed, None);
         simulation.run();
         assert_eq!(simulation.violation, None, "seed {seed}");
@@ -76,9 +76,9 @@ fn no_violation_without_a_planted_bug() {
         reads += simulation.reads;
         leaders += simulation.leaders;
     }
-    println!("{SEEDS} seeds, {leaders} leaders, {writes} writes and {reads} reads completed, no violation");
+    println!("{seeds} seeds, {leaders} leaders, {writes} writes and {reads} reads completed, no violation");
     assert!(
-        writes > 10_000 && reads > 10_000 && leaders > 1_000,
+        writes as u64 > 50 * seeds && reads > 50 * seeds && leaders > 5 * seeds,
         "too few operations: {writes} writes, {reads} reads, {leaders} leaders"
     );
 }
@@ -86,7 +86,7 @@ fn no_violation_without_a_planted_bug() {
 #[test]
 fn a_node_that_lacks_10_000_entries_gets_a_snapshot_over_a_lossy_network() {
     let second = |simulation: &Simulation, seconds| simulation.now + Duration::from_secs(seconds);
-    for seed in 0..3 {
+    for seed in 0..tiers::scaled(1, 3) {
         let mut simulation = Simulation::new(seed, None);
         simulation.options.compaction = Compaction { chunk: 4000, ..Compaction::default() };
         simulation.events.retain(|_, event| matches!(event, Event::Boot(_)));
@@ -123,7 +123,7 @@ fn a_node_that_lacks_10_000_entries_gets_a_snapshot_over_a_lossy_network() {
 
 #[test]
 fn the_same_seed_gives_the_same_run() {
-    for seed in 0..10 {
+    for seed in 0..tiers::scaled(2, 10) {
         let [mut one, mut two] = [Simulation::new(seed, None), Simulation::new(seed, None)];
         one.run();
         two.run();
@@ -137,7 +137,8 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
-fn every_planted_bug_is_found_with_some_seed() {
+#[ignore = "soak: searches hundreds of seeds for each bug"]
+fn soak_every_planted_bug_is_found_with_some_seed() {
     let mut missed = Vec::new();
     // This test has no membership changes.
     let members = Bug::LearnersCount..=Bug::RemovedLeaderCounts;

@@ -63,8 +63,8 @@ const BYTES_PER_OP: usize = 80;
 /// For fewer operations, a second thread costs more time than it saves.
 const FEW_OPS: usize = 64;
 
-/// The time limit for reducing one violation to few operations. It is longer in tests, which share the machine.
-const SHRINK_TIME: Duration = Duration::from_secs(if cfg!(test) { 100 } else { 1 });
+/// The time limit for reducing one violation to few operations.
+const SHRINK_TIME: Duration = Duration::from_secs(1);
 
 /// Checks whether every object is linearizable with respect to a model: a [`Register`], or any other [`Object`].
 ///

@@ -13,7 +13,7 @@ pub(crate) const FEW: usize = 5_000;
 
 /// The longest time for one check, which counts beside the budget: it begins when that may be used up. The steps of a
 /// user's own model can take any time.
-const TIME: Duration = Duration::from_secs(if cfg!(test) { 100 } else { 2 });
+const TIME: Duration = Duration::from_secs(2);
 
 /// The bytes for each configuration, beside the state.
 const BYTES: usize = 48;

@@ -33,7 +33,7 @@ const BYTES_PER_NUMBER: usize = 12;
 const MAX_STEPS: usize = 1000;
 
 /// The number of sets that are followed at first, and by how many times it grows at each further attempt.
-const FOLLOWED: (usize, usize) = if cfg!(test) { (1, 4) } else { (8, 8) };
+const FOLLOWED: (usize, usize) = (8, 8);
 
 /// An increment, by the absolute value of its step.
 #[derive(Clone, Copy)]
@@ -59,6 +59,16 @@ struct Seen {
 /// Decides whether the history of a counter is linearizable. Returns `None` if the counter goes in both directions, if
 /// an increment returned the new value, or if the budget is used up.
 pub(crate) fn check(initial: i64, items: &[Item<Action>], budget: &Budget) -> Option<Result<(), Violation>> {
+    check_following(FOLLOWED, initial, items, budget)
+}
+
+/// Like [`check`], with another value in place of [`FOLLOWED`].
+fn check_following(
+    followed: (usize, usize),
+    initial: i64,
+    items: &[Item<Action>],
+    budget: &Budget,
+) -> Option<Result<(), Violation>> {
     let mut adds = Vec::new();
     let mut falls = None;
     for item in items {
@@ -88,12 +98,12 @@ pub(crate) fn check(initial: i64, items: &[Item<Action>], budget: &Budget) -> Op
             return Some(Err(backwards(later, returned, pair[0].invoked)));
         }
     }
-    let mut most = FOLLOWED.0;
+    let mut most = followed.0;
     loop {
         match Sets::new(adds.clone(), budget).follow(&results, most)? {
             Followed::All => return Some(Ok(())),
             Followed::None(violation) => return Some(Err(violation)),
-            Followed::TooFew => most = most.saturating_mul(FOLLOWED.1),
+            Followed::TooFew => most = most.saturating_mul(followed.1),
         }
     }
 }
@@ -512,6 +522,9 @@ mod tests {
             let valid = search_finds_order(&Counter::default(), items.clone());
             let decided = check(0, &items, &Budget::default()).expect("it only grows");
             assert_eq!(decided.is_ok(), valid, "seed {seed}: {items:?}");
+            // Small histories need further attempts only if few sets are followed at first.
+            let again = check_following((1, 4), 0, &items, &Budget::default()).expect("it only grows");
+            assert_eq!(again.is_ok(), valid, "seed {seed}, in several attempts: {items:?}");
             found[usize::from(valid)] += 1;
             if items.iter().all(|item| matches!(item.action, Action::Read(_))) {
                 continue;
@@ -527,6 +540,6 @@ mod tests {
                 "seed {seed}, falling"
             );
         }
-        assert!(found.iter().all(|count| *count > 1_000), "{found:?}");
+        assert!(found.iter().all(|count| *count > cases(30_000) / 30), "{found:?}");
     }
 }

@@ -106,7 +106,7 @@ fn check_all_objects(kind: Kind, most: usize) -> (u64, u64) {
 
 /// The expected counts were measured once; they can only change with the enumeration.
 #[test]
-fn verdicts_agree_with_brute_force_on_every_history_of_up_to_four_operations() {
+fn verdicts_agree_with_brute_force_on_every_history_of_a_few_operations() {
     let counted = [
         Kind::Fifo,
         Kind::Stack,
@@ -116,17 +116,16 @@ fn verdicts_agree_with_brute_force_on_every_history_of_up_to_four_operations() {
         Kind::List,
         Kind::Text,
     ]
-    .map(|kind| check_all_objects(kind, 4));
-    assert_eq!(
-        counted,
-        [
-            (3_786, 8_198),
-            (3_938, 8_046),
-            (3_763, 8_221),
-            (943, 3_212),
-            (2_756, 14_429),
-            (2_184, 15_001),
-            (4_287, 32_988)
-        ]
-    );
+    .map(|kind| check_all_objects(kind, tiers::scaled(3, 4)));
+    let of_three = [(334, 485), (340, 479), (333, 486), (112, 253), (249, 773), (215, 807), (360, 1_497)];
+    let of_four = [
+        (3_786, 8_198),
+        (3_938, 8_046),
+        (3_763, 8_221),
+        (943, 3_212),
+        (2_756, 14_429),
+        (2_184, 15_001),
+        (4_287, 32_988),
+    ];
+    assert_eq!(counted, tiers::scaled(of_three, of_four));
 }

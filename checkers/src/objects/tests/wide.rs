@@ -22,14 +22,14 @@ fn fast_algorithms_and_search_agree_on_histories_of_sixty_operations() {
         (Kind::Leased, false),
     ] {
         let shape = Shape { kind, ops: 60, clients: 3, unknown: 0, looks: 500, elements: 8, drains };
-        for seed in 0..60 {
+        for seed in 0..tiers::scaled(6, 60) {
             let history = simulate(shape, seed);
             assert!(verdicts(kind, &history).valid);
             let mut rng = Rng::new(seed).split("wide");
             invalid += usize::from(!verdicts(kind, &corrupted(&history, &mut rng)).valid);
         }
     }
-    assert!(invalid > 100, "only {invalid} were invalid");
+    assert!(invalid > tiers::scaled(10, 100), "only {invalid} were invalid");
 }
 
 #[test]

@@ -204,13 +204,16 @@ fn check_all_objects(lists: bool, most: usize) -> [u64; 4] {
 /// The expected numbers were counted when this test was written. They can only change with the enumeration.
 #[test]
 fn every_history_of_registers_of_three_small_transactions() {
-    assert_eq!(check_all_objects(false, 6), [88_974, 27_326, 60_371, 51_537]);
+    let (most, counts) = tiers::scaled((3, [41, 170, 37, 267]), (6, [88_974, 27_326, 60_371, 51_537]));
+    assert_eq!(check_all_objects(false, most), counts);
 }
 
 /// There are many histories of lists, so the largest are checked only if `TRIBUNAL_CASES` is large.
 #[test]
 fn every_history_of_lists_of_three_small_transactions() {
-    let most = if super::cases(0) > 100_000 { 6 } else { 5 };
-    let counts = check_all_objects(true, most);
-    assert!(most == 6 || counts == [78_482, 13_150, 0, 0], "{counts:?}");
+    let (most, counts) = tiers::scaled((3, [57, 176, 0, 0]), (5, [78_482, 13_150, 0, 0]));
+    assert_eq!(check_all_objects(true, most), counts);
+    if super::cases(0) > 100_000 {
+        check_all_objects(true, 6);
+    }
 }

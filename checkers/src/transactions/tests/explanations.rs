@@ -1,5 +1,5 @@
 //! The explanations of anomalies of transactions, word for word: `testscripts/explanations.txt`. After an intended change,
-//! `TRIBUNAL_BLESS=1 cargo test -p tribunal-checkers explanations` writes the new texts; read them before you commit.
+//! `just renew` writes the new texts; read them before you commit.
 
 use crate::{Budget, Checker, Isolation, ListAppend, RwRegister};
 use history::{History, Time, text};
@@ -44,15 +44,8 @@ fn explanations_of_every_kind_of_anomaly_are_as_expected() {
     for (model, expect, text) in cases() {
         let _ = write!(page, "\n## {model} | {expect} | {text}\n{}", explanations(model, expect, text));
     }
-    if std::env::var_os("TRIBUNAL_BLESS").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts/explanations.txt");
-        std::fs::write(path, &page).unwrap();
-        return;
-    }
-    for (number, (line, expected)) in page.lines().zip(EXPECTED.lines()).enumerate() {
-        assert_eq!(line, expected, "line {}", number + 1);
-    }
-    assert_eq!(page.len(), EXPECTED.len());
+    let mut mint = goldenfile::Mint::new(concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts"));
+    std::fs::write(mint.new_goldenpath("explanations.txt").unwrap(), &page).unwrap();
     for kind in [
         "G0",
         "G1c",

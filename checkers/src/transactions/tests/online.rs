@@ -48,7 +48,7 @@ fn agree(lists: bool, count: u64) -> (usize, usize) {
 #[test]
 fn a_violation_reported_online_always_means_invalid_in_the_end() {
     for lists in [true, false] {
-        let (reported, invalid) = agree(lists, cases(4_000));
+        let (reported, invalid) = agree(lists, cases(4_000).max(400));
         println!("lists: {lists}: {reported} reported, {invalid} invalid");
         assert!(reported as u64 > cases(4_000) / 40 && reported * 2 > invalid, "{reported} of {invalid}");
     }

@@ -211,7 +211,8 @@ pub(super) fn agrees(txn: &Txn) -> bool {
 
 /// So many clients that an execution is not enough, and so little memory that consequences are derived in windows.
 #[test]
-fn histories_of_many_clients_are_decided_with_little_memory() {
+#[ignore = "soak: checks thousands of transactions of 400 clients"]
+fn soak_histories_of_many_clients_are_decided_with_little_memory() {
     let shape =
         Shape { txns: 4_000, objects: Objects::Registers, database: Database::Strict, planted: false };
     let budget = Budget { bytes: 128 << 20, ..Budget::default() };

@@ -155,7 +155,7 @@ fn a_last_line_without_a_newline_is_read_if_it_must_be_complete() {
 /// Truncates a correct log at random places: the operations that are read must agree with the whole log.
 #[test]
 fn a_truncated_log_never_shows_wrong_values() {
-    for seed in 0..40 {
+    for seed in 0..tiers::scaled(1, 40) {
         let mut rng = Rng::new(seed);
         let (mut held, mut file) = (None::<u64>, String::new());
         for _ in 0..20 {

@@ -149,7 +149,7 @@ fn any_division_into_pieces_gives_the_same_history() {
     for format in [Format::Edn, Format::Json, Format::Log, Format::Plume, Format::Awdit] {
         let mut rng = Rng::new(format as u64);
         let (mut events, mut ends) = (0, [0; 5]);
-        for _ in 0..500 {
+        for _ in 0..tiers::scaled(150, 500) {
             let bytes = file(&mut rng, format);
             let most = if rng.coin(0.1) { 1 + rng.below(20) as usize } else { usize::MAX };
             let (parsers, size) = (1 + rng.below(3) as usize, 1 + rng.below(600) as usize);
@@ -170,7 +170,10 @@ fn any_division_into_pieces_gives_the_same_history() {
         }
         // Plume has no torn ends, and the test files of AWDIT rarely do.
         let rare = if matches!(format, Format::Plume | Format::Awdit) { &ends[2..] } else { &ends[..] };
-        assert!(events > 3_000 && rare.iter().all(|count| *count > 0), "{format}: {events} events, {ends:?}");
+        assert!(
+            events > tiers::scaled(900, 3_000) && rare.iter().all(|count| *count > 0),
+            "{format}: {events} events, {ends:?}"
+        );
     }
 }
 
@@ -209,7 +212,7 @@ fn a_record_that_is_too_long_is_refused_in_any_piece() {
     };
     for (length, valid) in [((16 << 20) - 1, true), (16 << 20, false), (20 << 20, false)] {
         let text = format!("{}\n{}", record(length), "{:process 1 :type :invoke :f :write :value 1}\n");
-        for size in [1 << 20, 3_000_000, 64 << 20] {
+        for &size in tiers::scaled(&[3_000_000][..], &[1 << 20, 3_000_000, 64 << 20]) {
             let source = Parallel { source: text.as_bytes(), parsers: 2, size };
             let (events, end) = outcome(Format::Edn, source, usize::MAX);
             assert_eq!(

@@ -180,6 +180,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs extended attributes in the temporary directory"]
     fn in_version_2_no_controller_is_enabled_in_a_group_with_processes() {
         let place = tempfile::tempdir().unwrap();
         let mount = place.path().join("mount");
@@ -188,9 +189,7 @@ mod tests {
         group(&slice, "domain", "", "");
         group(&session, "domain", "1\n2\n", "");
         let two = Hierarchy { unified: true, mount: mount.clone(), root: "/".to_owned() };
-        if attributes::set(&slice, "tribunal.try", "").is_err() {
-            return crate::skip("the file system of the temporary directory has no extended attributes");
-        }
+        attributes::set(&slice, "tribunal.try", "").expect("the file system has extended attributes");
         let made = |controller| create_group(&two, controller, &session, "tribunal-test").unwrap();
         // Freezing needs no controller, so the group is created where the processes are.
         assert_eq!(made(Controller::Freezer), session.join("tribunal-test"));

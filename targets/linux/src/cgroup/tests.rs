@@ -14,10 +14,8 @@ fn name(what: &str) -> String {
     format!("tribunal-test-{}-{what}", std::process::id())
 }
 
-fn skipped(test: &str, limit: Limit) -> bool {
-    let Err(why) = check_support(&name(&format!("{test}-probe")), limit) else { return false };
-    crate::skip(&why);
-    true
+fn require(test: &str, limit: Limit) {
+    check_support(&name(&format!("{test}-probe")), limit).unwrap();
 }
 
 fn shell(script: &str) -> Child {
@@ -45,10 +43,9 @@ fn ended(mut child: Child) {
 }
 
 #[test]
+#[ignore = "real: needs root and control groups"]
 fn a_process_with_a_cpu_limit_is_throttled_until_the_limit_is_removed() {
-    if skipped("cpu", CPU) {
-        return;
-    }
+    require("cpu", CPU);
     let busy = shell("while :; do :; done");
     let mut limit = AppliedLimit::in_new_group(&name("cpu"), &[busy.id()], CPU).unwrap();
     soon(|| limit.stats().unwrap().throttled >= 3);
@@ -65,11 +62,10 @@ fn a_process_with_a_cpu_limit_is_throttled_until_the_limit_is_removed() {
 }
 
 #[test]
+#[ignore = "real: needs root and control groups"]
 fn a_process_that_exceeds_its_memory_limit_is_killed() {
     let limit = Limit::Memory { spare: 4 << 20 };
-    if skipped("memory", limit) {
-        return;
-    }
+    require("memory", limit);
     // It starts after a line of input, when it is in the group.
     let mut greedy = shell("read go; head -c 64000000 /dev/zero | exec tail -c 64000000");
     let mut limit = AppliedLimit::in_new_group(&name("memory"), &[greedy.id()], limit).unwrap();
@@ -84,10 +80,9 @@ fn a_process_that_exceeds_its_memory_limit_is_killed() {
 }
 
 #[test]
+#[ignore = "real: needs root and control groups"]
 fn a_frozen_process_does_not_run_in_either_version() {
-    if skipped("freeze", Limit::Freeze) {
-        return;
-    }
+    require("freeze", Limit::Freeze);
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
     let mut hierarchies = vec![Hierarchy::with(Controller::Freezer).unwrap()];
     // Beside a hierarchy of version 1 there is often one of version 2 with hardly any controllers, which can at least
@@ -109,10 +104,9 @@ fn a_frozen_process_does_not_run_in_either_version() {
 }
 
 #[test]
+#[ignore = "real: needs root and control groups"]
 fn an_existing_group_gets_its_settings_back() {
-    if skipped("theirs", CPU) {
-        return;
-    }
+    require("theirs", CPU);
     let busy = shell("while :; do :; done");
     let mut theirs =
         AppliedLimit::in_new_group(&name("theirs"), &[busy.id()], Limit::Cpu { permille: 900 }).unwrap();
@@ -148,10 +142,9 @@ fn an_existing_group_gets_its_settings_back() {
 }
 
 #[test]
+#[ignore = "real: needs root and control groups"]
 fn a_leftover_group_is_found_and_removed_even_if_it_is_frozen() {
-    if skipped("left", Limit::Freeze) {
-        return;
-    }
+    require("left", Limit::Freeze);
     let busy = shell("while :; do :; done");
     let limit = AppliedLimit::in_new_group(&name("left"), &[busy.id()], Limit::Freeze).unwrap();
     std::mem::forget(limit);

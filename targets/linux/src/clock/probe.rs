@@ -131,14 +131,13 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs the right to trace processes"]
     fn the_check_agrees_with_an_attempt() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
         let attached = skew::Skew::attach(i32::try_from(child.id()).unwrap()).map(drop);
         child.kill().unwrap();
         child.wait().unwrap();
-        match check_support() {
-            Ok(()) => assert!(attached.is_ok(), "{attached:?}"),
-            Err(why) => crate::skip(&why),
-        }
+        assert_eq!(check_support(), Ok(()));
+        assert!(attached.is_ok(), "{attached:?}");
     }
 }

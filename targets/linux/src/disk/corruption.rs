@@ -178,6 +178,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "real: needs root"]
     fn a_restored_directory_belongs_to_the_same_users_as_before() {
         const USER: u32 = 65534;
         let place = tempfile::tempdir().unwrap();
@@ -186,9 +187,10 @@ mod tests {
         fs::write(data.join("deep/file"), "text").unwrap();
         symlink("deep/file", data.join("link")).unwrap();
         let paths = ["deep", "deep/file", "link"].map(|name| data.join(name));
-        if let Err(why) = paths.iter().try_for_each(|path| lchown(path, Some(USER), Some(USER))) {
-            return crate::skip(&format!("only root can change the owner of a file: {why}"));
-        }
+        paths
+            .iter()
+            .try_for_each(|path| lchown(path, Some(USER), Some(USER)))
+            .expect("root can change the owner of a file");
         fs::set_permissions(&paths[0], Permissions::from_mode(0o700)).unwrap();
         fs::set_permissions(&paths[1], Permissions::from_mode(0o4700)).unwrap();
         snapshot(&data, &kept).unwrap();

@@ -101,11 +101,10 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "real: needs root and FUSE"]
     fn the_check_mounts_a_disk_in_the_given_directory() {
         let store = tempfile::tempdir().unwrap();
-        if let Err(why) = check_support() {
-            return crate::skip(&why);
-        }
+        check_support().unwrap();
         assert_eq!(check_support_at(store.path()), Ok(()));
         assert_eq!(check_support_at(&store.path().join("raft/latest")), Ok(()), "it does not exist yet");
         assert_eq!(fs::read_dir(store.path()).unwrap().count(), 0, "nothing is left behind");

@@ -20,17 +20,13 @@ struct Bench {
 }
 
 impl Bench {
-    /// Returns `None`, with a message, where lossy disks cannot be mounted.
-    fn new(names: NameDurability) -> Option<Bench> {
-        if let Err(why) = check_support() {
-            crate::skip(&why);
-            return None;
-        }
+    fn new(names: NameDurability) -> Bench {
+        check_support().unwrap();
         let place = TempDir::new().unwrap();
         fs::create_dir(place.path().join("data")).unwrap();
         let mut bench = Bench { disk: None, place };
         bench.disk = Some(LossyDisk::mount(&bench.data(), &bench.data(), names).unwrap());
-        Some(bench)
+        bench
     }
 
     fn disk(&self) -> &LossyDisk {
@@ -78,19 +74,6 @@ impl Bench {
     }
 }
 
-/// If `can` failed by mistake, every other test here would be skipped.
-#[test]
-fn lossy_disks_work_for_a_process_that_may_mount() {
-    let status = fs::read_to_string("/proc/self/status").unwrap();
-    let capabilities = status.lines().find_map(|line| line.strip_prefix("CapEff:")).unwrap();
-    let may_mount = u64::from_str_radix(capabilities.trim(), 16).unwrap() >> 21 & 1 == 1;
-    let device = OpenOptions::new().read(true).write(true).open("/dev/fuse");
-    match check_support() {
-        Ok(()) => assert!(device.is_ok()),
-        Err(why) => assert!(!may_mount || device.is_err(), "{why}"),
-    }
-}
-
 fn mounted(at: &Path) -> bool {
     fs::read_to_string("/proc/self/mountinfo").unwrap().contains(&format!(" {} ", at.display()))
 }
@@ -100,8 +83,9 @@ fn lost(files: u64, bytes: u64) -> PowerCutLosses {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn unsynced_data_is_lost_and_synced_data_is_kept() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let appended = bench.write_synced("appended", &[1; 4096]);
     appended.write_all_at(&[2; 12288], 4096).unwrap();
     let overwritten = bench.write_synced("overwritten", &[1; 10_000]);
@@ -127,8 +111,9 @@ fn unsynced_data_is_lost_and_synced_data_is_kept() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn every_kind_of_sync_makes_data_durable() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     bench.write_synced("by sync_data", b"").write_all_at(b"kept", 0).unwrap();
     File::open(bench.path("by sync_data")).unwrap().sync_data().unwrap();
     for (name, flag) in [("by O_SYNC", libc::O_SYNC), ("by O_DSYNC", libc::O_DSYNC)] {
@@ -151,11 +136,12 @@ fn every_kind_of_sync_makes_data_durable() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_mapping_keeps_what_was_synced_by_msync_and_nothing_else() {
     if let Some(path) = std::env::var_os(OBJECT) {
         return write_mapped(Path::new(&path));
     }
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     drop(bench.write_synced("mapped", &[1; 8192]));
     // In another process: unmapping waits for the process that serves the file, and meanwhile blocks each of its
     // threads that needs memory.
@@ -179,7 +165,7 @@ const OBJECT: &str = "TRIBUNAL_TEST_OBJECT";
 /// Runs a test in a subprocess, where it does the other part of its work on this file.
 fn in_subprocess(test: &str, object: &Path) -> Child {
     let mut process = Command::new(std::env::current_exe().unwrap());
-    process.args(["--exact", &format!("disk::tests::{test}")]);
+    process.args(["--include-ignored", "--exact", &format!("disk::tests::{test}")]);
     process.env(OBJECT, object).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
 }
 
@@ -203,8 +189,9 @@ fn write_mapped(path: &Path) {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn torn_writes_leave_synced_bytes_alone() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let (mut nothing, mut all, mut some) = (0, 0, 0);
     for seed in 0..200 {
         let (name, mut rng) = (format!("file {seed}"), Rng::new(seed));
@@ -239,8 +226,9 @@ fn torn_writes_leave_synced_bytes_alone() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn unsynced_changes_of_names_are_undone() {
-    let Some(bench) = Bench::new(NameDurability::Journaled) else { return };
+    let bench = Bench::new(NameDurability::Journaled);
     let sync_directory = || File::open(bench.data()).unwrap().sync_all().unwrap();
     bench.write_synced("old", b"old");
     bench.write_synced("other", b"other");
@@ -280,8 +268,9 @@ fn unsynced_changes_of_names_are_undone() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn names_can_be_durable_at_once() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     fs::write(bench.path("new"), b"new").unwrap();
     assert_eq!(bench.cut_power(), lost(1, 3));
     assert_eq!((bench.names(), bench.content("new")), (vec!["new".to_owned()], vec![]));
@@ -289,8 +278,9 @@ fn names_can_be_durable_at_once() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn programs_get_the_errors_of_a_failing_disk() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", &[1; 5000]);
     let set = |faults| bench.disk().set_faults(faults).unwrap();
     let errno = |result: std::io::Result<()>| result.unwrap_err().raw_os_error().unwrap();
@@ -323,26 +313,26 @@ fn programs_get_the_errors_of_a_failing_disk() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_slow_sync_delays_no_other_request_and_a_power_cut_ends_it() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", b"old");
-    let delay = Duration::from_secs(1);
-    bench.disk().set_faults(DiskFaults { sync_delay: delay, ..DiskFaults::default() }).unwrap();
+    let delay_syncs =
+        |sync_delay| bench.disk().set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
+    let (delay, begun) = (Duration::from_millis(200), Instant::now());
+    delay_syncs(delay);
     file.write_all_at(b"new", 0).unwrap();
-    let begun = Instant::now();
-    std::thread::scope(|scope| {
-        let slow = scope.spawn(|| (file.sync_data(), begun.elapsed()));
-        std::thread::sleep(Duration::from_millis(50));
-        assert_eq!(bench.content("file"), b"new");
-        fs::write(bench.path("other"), b"other").unwrap();
-        assert!(!slow.is_finished(), "other requests did not wait for it: {:?}", begun.elapsed());
-        let (synced, took) = slow.join().unwrap();
-        synced.unwrap();
-        assert!(took >= delay, "{took:?}");
+    file.sync_data().unwrap();
+    assert!(begun.elapsed() >= delay, "{:?}", begun.elapsed());
 
-        file.write_all_at(b"!!!", 0).unwrap();
+    delay_syncs(Duration::from_secs(24 * 3600));
+    file.write_all_at(b"!!!", 0).unwrap();
+    std::thread::scope(|scope| {
         let slow = scope.spawn(|| file.sync_data());
-        std::thread::sleep(Duration::from_millis(300));
+        wait_until(|| bench.disk().counters().delayed_syncs == 2);
+        assert_eq!(bench.content("file"), b"!!!");
+        fs::write(bench.path("other"), b"other").unwrap();
+        assert!(!slow.is_finished(), "other requests did not wait for it");
         assert_eq!(bench.cut_power(), lost(2, 8), "three bytes of this file, five of the other");
         assert!(slow.join().unwrap().is_err());
     });
@@ -353,27 +343,28 @@ fn a_slow_sync_delays_no_other_request_and_a_power_cut_ends_it() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_sync_is_slow_only_until_the_disk_is_repaired() {
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", b"old");
-    let delay = Duration::from_secs(60);
+    // If the repair did not end it, the runner's time limit would.
+    let delay = Duration::from_secs(24 * 3600);
     bench.disk().set_faults(DiskFaults { sync_delay: delay, ..DiskFaults::default() }).unwrap();
     file.write_all_at(b"new", 0).unwrap();
-    let begun = Instant::now();
     std::thread::scope(|scope| {
         let slow = scope.spawn(|| file.sync_data());
         wait_until(|| bench.disk().counters().delayed_syncs == 1);
         bench.disk().set_faults(DiskFaults::default()).unwrap();
         slow.join().unwrap().unwrap();
     });
-    assert!(begun.elapsed() < delay, "{:?}", begun.elapsed());
     drop(file);
     bench.end();
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn writers_do_not_disturb_one_another() {
-    let Some(bench) = Bench::new(NameDurability::Journaled) else { return };
+    let bench = Bench::new(NameDurability::Journaled);
     std::thread::scope(|scope| {
         for writer in 0..8u8 {
             let bench = &bench;
@@ -399,8 +390,9 @@ fn writers_do_not_disturb_one_another() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn ordinary_file_operations_work() {
-    let Some(bench) = Bench::new(NameDurability::Journaled) else { return };
+    let bench = Bench::new(NameDurability::Journaled);
     fs::create_dir_all(bench.path("a/b")).unwrap();
     fs::write(bench.path("a/b/file"), b"content").unwrap();
     fs::set_permissions(bench.path("a/b/file"), PermissionsExt::from_mode(0o640)).unwrap();
@@ -436,8 +428,9 @@ fn ordinary_file_operations_work() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_busy_disk_is_detached_at_once() {
-    let Some(mut bench) = Bench::new(NameDurability::Kept) else { return };
+    let mut bench = Bench::new(NameDurability::Kept);
     let file = bench.write_synced("file", b"open");
     drop(bench.disk.take());
     assert!(!mounted(&bench.data()));
@@ -448,8 +441,9 @@ fn a_busy_disk_is_detached_at_once() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_disk_that_could_not_be_unmounted_completely_is_unmounted_by_the_next_attempt() {
-    let Some(mut bench) = Bench::new(NameDurability::Journaled) else { return };
+    let mut bench = Bench::new(NameDurability::Journaled);
     bench.write_synced("file", b"content");
     fs::remove_file(bench.path("file")).unwrap();
     // The directory for removed files cannot be deleted while it contains the file of another program.
@@ -478,11 +472,12 @@ fn a_failed_mount_names_its_reason() {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn mounts_of_a_killed_process_are_found_and_removed() {
     if let Some(data) = std::env::var_os(OBJECT) {
         return wait_to_be_killed(Path::new(&data));
     }
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let place = TempDir::new().unwrap();
     let data = place.path().join("a place");
     fs::create_dir(&data).unwrap();
@@ -515,11 +510,12 @@ fn wait_to_be_killed(data: &Path) {
 }
 
 #[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_process_killed_while_it_waits_for_its_own_disk_can_end() {
     if let Some(data) = std::env::var_os(OBJECT) {
         return wait_for_its_own_disk(Path::new(&data));
     }
-    let Some(bench) = Bench::new(NameDurability::Kept) else { return };
+    let bench = Bench::new(NameDurability::Kept);
     let place = TempDir::new().unwrap();
     let data = place.path().join("data");
     fs::create_dir(&data).unwrap();
@@ -554,25 +550,16 @@ fn wait_until(mut what: impl FnMut() -> bool) {
 }
 
 #[test]
-fn the_cost_of_a_sync_is_measured() {
-    let Some(bench) = Bench::new(NameDurability::Journaled) else { return };
-    let plain = TempDir::new().unwrap();
-    let appends = |path: &Path| {
-        let (mut file, begun, mut took) = (File::create(path).unwrap(), Instant::now(), Vec::new());
-        while begun.elapsed() < Duration::from_millis(500) {
-            let before = Instant::now();
-            file.write_all(&[1; 4096]).unwrap();
-            file.sync_data().unwrap();
-            took.push(before.elapsed());
-        }
-        took.sort();
-        (took.len() * 2, took[took.len() / 2])
-    };
-    let (without, with) = (appends(&plain.path().join("file")), appends(&bench.path("file")));
-    println!(
-        "append of 4 KiB and sync: plain {}/s, median {:?}; lossy {}/s, median {:?}",
-        without.0, without.1, with.0, with.1
-    );
-    assert!(with.0 > 20, "the lossy disk is fast enough for tests");
+#[ignore = "real: needs root and FUSE"]
+fn every_synced_append_survives_a_power_cut() {
+    let bench = Bench::new(NameDurability::Kept);
+    let mut file = File::create(bench.path("file")).unwrap();
+    for _ in 0..100 {
+        file.write_all(&[1; 4096]).unwrap();
+        file.sync_data().unwrap();
+    }
+    drop(file);
+    assert_eq!(bench.cut_power(), lost(0, 0));
+    assert_eq!(bench.content("file"), vec![1; 100 * 4096]);
     bench.end();
 }

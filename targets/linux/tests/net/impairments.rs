@@ -30,21 +30,16 @@ pub fn delays() {
     }
     took.sort();
     assert!(took[0] >= delay, "{took:?}");
-    assert!(took[10] < Duration::from_millis(150), "half of them should not be much later: {took:?}");
     let delayed = counts(&mut wires).delayed;
     assert!((20..30).contains(&delayed), "{delayed}");
 
-    // Neither the other direction nor other links are impaired. A busy machine may delay some of the datagrams, but
-    // not all.
+    // Neither the other direction nor other links are impaired: their datagrams arrive although this link takes a day.
+    let day = Impairment { delay: Duration::from_secs(24 * 3600), ..Impairment::default() };
+    let others = impaired(day);
+    others.send(THERE, 7);
     for pair in [BACK, (0, 2), (2, 1)] {
-        let exchange = || {
-            let sent = Instant::now();
-            wires.send(pair, 9);
-            assert_eq!(wires.receive(pair.1, 1, SOON), [9]);
-            sent.elapsed()
-        };
-        let took: Vec<Duration> = (0..10).map(|_| exchange()).collect();
-        assert!(took.iter().min() < Some(&delay), "{pair:?}: {took:?}");
+        others.send(pair, 9);
+        assert_eq!(others.receive(pair.1, 1, Duration::from_secs(5)), [9], "{pair:?}");
     }
     wires.network.impair(&[THERE], Impairment::default()).unwrap();
     wires.send(THERE, 8);

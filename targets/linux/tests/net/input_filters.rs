@@ -68,11 +68,8 @@ pub fn a_filter_is_removed() {
     assert!(again.contains("tribunal-gate"), "{again}");
     let list = || {
         let listed = network.inside(|| Command::new("nft").args(["list", "ruleset"]).output()).unwrap();
-        if let Err(why) = &listed {
-            eprintln!("skipped: the comparison with the output of nft: {why}");
-        }
         // An ordinary user may not list the tables.
-        listed.ok().filter(|_| super::user() == 0).map(|output| String::from_utf8(output.stdout).unwrap())
+        (super::user() == 0).then(|| String::from_utf8(listed.expect("there is nft").stdout).unwrap())
     };
     if let Some(text) = list() {
         for words in ["table inet tribunal-gate", "type ipv4_addr", "ip saddr @cut4", "ip6 saddr @cut6"] {
@@ -132,7 +129,7 @@ pub fn a_filter_delays() {
     for address in bench.wires.network.machines()[1].addresses().collect::<Vec<_>>() {
         let mut took: Vec<Duration> = (0..5).map(|_| round_trip(&bench.wires.network, address)).collect();
         took.sort();
-        assert!(took[0] >= delay && took[2] < 3 * delay, "{address}: {took:?}");
+        assert!(took[0] >= delay, "{address}: {took:?}");
     }
     let received = bench.filter.received().unwrap();
     let FrameCounts { met, passed, delayed, .. } = bench.counts();

@@ -1,7 +1,7 @@
-//! Tests with real network namespaces. When they are run as root, they run twice: as root, and as an ordinary user.
+//! Tests with real network namespaces. Each runs twice: as root, and as an ordinary user.
 //!
 //! A process can only enter a user namespace while it has a single thread, so this program runs its tests itself, one
-//! after the other. Where no namespaces can be created, it reports each test as skipped.
+//! after the other.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should say where")]
 
@@ -13,7 +13,6 @@ mod wires;
 
 use std::fs;
 use std::os::unix::process::CommandExt;
-use std::panic::catch_unwind;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use tribunal_linux::net;
@@ -55,8 +54,6 @@ const TESTS: &[Test] = &[
     ("nothing_outlives_a_killed_controller", isolated_processes::controller),
 ];
 
-/// Set for the subprocess that runs as an ordinary user.
-const ORDINARY: &str = "TRIBUNAL_TEST_ORDINARY";
 /// Set for the subprocess that waits to be killed, to its directory.
 const KILLED_CONTROLLER: &str = "TRIBUNAL_TEST_VICTIM";
 
@@ -66,26 +63,13 @@ fn main() -> ExitCode {
         isolated_processes::wait_to_be_killed(Path::new(&directory));
         return ExitCode::FAILURE;
     }
-    let wanted: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
-    let tests = TESTS.iter().filter(|(name, _)| wanted.iter().all(|wanted| name.contains(wanted)));
-    let (user, mut failed) = (format!("user {}", user()), Vec::new());
-    for (name, test) in tests {
-        match &able {
-            // In CI nothing may be skipped.
-            Err(why) if std::env::var_os("CI").is_some() => {
-                eprintln!("in CI nothing may be skipped: {name}: {why}");
-                failed.push(name);
-            }
-            Err(why) => eprintln!("skipped: {name}: {why}"),
-            Ok(()) if catch_unwind(test).is_ok() => println!("test {name} ({user}) ... ok"),
-            Ok(()) => failed.push(name),
-        }
+    let mut tests: Vec<tiers::NamedTest> = Vec::new();
+    for (name, test) in TESTS {
+        let able = able.clone();
+        tests.push(((*name).to_owned(), Box::new(move || able.map(|()| test()).unwrap())));
+        tests.push((format!("unprivileged::{name}"), Box::new(|| run_as_ordinary_user(name))));
     }
-    for name in &failed {
-        println!("test {name} ({user}) ... FAILED");
-    }
-    let others = user == "user 0" && std::env::var_os(ORDINARY).is_none() && !run_as_ordinary_user(&wanted);
-    if failed.is_empty() && !others { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    tiers::run_in_main_thread("needs root and network namespaces", tests)
 }
 
 fn user() -> u32 {
@@ -94,14 +78,14 @@ fn user() -> u32 {
     uid.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
-/// Runs a copy of this program, which an ordinary user can read, as such a user. Returns whether all tests passed.
-fn run_as_ordinary_user(wanted: &[String]) -> bool {
+/// Runs a test as an ordinary user, in a copy of this program that the user can read.
+fn run_as_ordinary_user(test: &str) {
     const ORDINARY_USER: u32 = 65534;
     let place = tempfile::tempdir().unwrap();
     let copy = place.path().join("net");
     fs::copy(std::env::current_exe().unwrap(), &copy).unwrap();
     std::os::unix::fs::chown(place.path(), Some(ORDINARY_USER), Some(ORDINARY_USER)).unwrap();
     let mut command = Command::new(copy);
-    command.args(wanted).env(ORDINARY, "1").uid(ORDINARY_USER).gid(ORDINARY_USER).current_dir("/");
-    command.status().unwrap().success()
+    command.args(["--ignored", "--exact", test]).uid(ORDINARY_USER).gid(ORDINARY_USER).current_dir("/");
+    assert!(command.status().unwrap().success());
 }

@@ -284,6 +284,7 @@ Host *
     }
 
     #[test]
+    #[ignore = "real: needs ssh"]
     fn settings_are_read_as_ssh_reads_them() {
         let directory = TempDir::new().unwrap();
         let more = directory.path().join("more");
@@ -294,11 +295,13 @@ Host *
         let (_directory, options) = with(&text);
         for host in ["db1", "db1.example", "db2.example", "db3", "db3.example", "db4", "db5", "10.0.0.1"] {
             let mut ssh = Command::new("ssh");
-            let Ok(output) = ssh.arg("-G").arg("-F").arg(options.config.as_ref().unwrap()).arg(host).output()
-            else {
-                assert!(std::env::var_os("CI").is_none(), "in CI nothing may be skipped: ssh is missing");
-                return println!("skipped: ssh is missing");
-            };
+            let output = ssh
+                .arg("-G")
+                .arg("-F")
+                .arg(options.config.as_ref().unwrap())
+                .arg(host)
+                .output()
+                .expect("there is ssh");
             let output = String::from_utf8(output.stdout).unwrap();
             let mut theirs: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
             for (keyword, value) in output.lines().filter_map(|line| line.split_once(' ')) {

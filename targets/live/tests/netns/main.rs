@@ -1,9 +1,8 @@
-//! Runs clusters of the toy system with every node in its own namespaces. As root, all tests run twice: as root, and
+//! Runs clusters of the toy system with every node in its own namespaces. All tests run twice: as root, and
 //! as an ordinary user.
 //!
 //! A process can enter a user namespace only while it has a single thread. So this program runs its tests itself, one
-//! after the other. Where namespaces are not available, every test is skipped with a message; in CI that is a
-//! failure.
+//! after the other.
 
 #![expect(clippy::unwrap_used, reason = "a failed test should report the line")]
 
@@ -14,7 +13,6 @@ mod trials;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::process::CommandExt;
-use std::panic::catch_unwind;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use tempfile::TempDir;
@@ -33,8 +31,6 @@ const TESTS: &[Test] = &[
     ("a_cluster_that_cannot_start_reports_why_and_leaves_nothing_behind", trials::cannot_start),
 ];
 
-/// Set for the copy that runs as an ordinary user.
-const ORDINARY: &str = "TRIBUNAL_TEST_ORDINARY";
 /// Set for the copy that waits to be killed: its directory.
 const CONTROLLER: &str = "TRIBUNAL_TEST_CONTROLLER";
 
@@ -43,31 +39,17 @@ fn main() -> ExitCode {
     if let Some(directory) = std::env::var_os(CONTROLLER) {
         trials::wait_to_be_killed(Path::new(&directory));
     }
-    let wanted: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
-    let tests = TESTS.iter().filter(|(name, _)| wanted.iter().all(|wanted| name.contains(wanted)));
-    let (user, mut failed) = (nix::unistd::geteuid(), Vec::new());
-    for (name, test) in tests {
-        match &able {
-            // In CI nothing may be skipped.
-            Err(why) if std::env::var_os("CI").is_some() => {
-                println!("{name}: {why}");
-                failed.push(name);
-            }
-            Err(why) => println!("skipped: {name}: {why}"),
-            Ok(()) if catch_unwind(test).is_ok() => println!("test {name} (user {user}) ... ok"),
-            Ok(()) => failed.push(name),
-        }
+    let mut tests: Vec<tiers::NamedTest> = Vec::new();
+    for (name, test) in TESTS {
+        let able = able.clone();
+        tests.push(((*name).to_owned(), Box::new(move || able.map(|()| test()).unwrap())));
+        tests.push((format!("unprivileged::{name}"), Box::new(|| run_as_ordinary_user(name))));
     }
-    for name in &failed {
-        println!("test {name} (user {user}) ... FAILED");
-    }
-    let others = user.is_root() && std::env::var_os(ORDINARY).is_none() && !run_as_ordinary_user(&wanted);
-    if failed.is_empty() && !others { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    tiers::run_in_main_thread("needs root and network namespaces", tests)
 }
 
-/// Runs copies of this program and of the toy as the user `nobody`, because the originals may not be readable. Returns whether
-/// all tests passed.
-fn run_as_ordinary_user(wanted: &[String]) -> bool {
+/// Runs a test as an ordinary user, with copies of this program and of the toy, because the originals may not be readable.
+fn run_as_ordinary_user(test: &str) {
     const NOBODY: u32 = 65534;
     let place = TempDir::new().unwrap();
     let copy = |from: &Path, directory: &str| {
@@ -81,6 +63,6 @@ fn run_as_ordinary_user(wanted: &[String]) -> bool {
     let program = copy(&std::env::current_exe().unwrap(), "deps");
     std::os::unix::fs::chown(place.path(), Some(NOBODY), Some(NOBODY)).unwrap();
     let mut command = Command::new(program);
-    command.args(wanted).env(ORDINARY, "1").uid(NOBODY).gid(NOBODY).current_dir("/");
-    command.status().unwrap().success()
+    command.args(["--ignored", "--exact", test]).uid(NOBODY).gid(NOBODY).current_dir("/");
+    assert!(command.status().unwrap().success());
 }

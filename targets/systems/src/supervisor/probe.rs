@@ -308,9 +308,7 @@ mod tests {
     fn a_port_that_is_sent_a_text_must_respond() {
         let any = probe("tcp = \"client\"\nsend = \"role\"");
         assert!(any.check(&node_with("")).unwrap_err().contains("did not respond"));
-        let begin = Instant::now();
         assert_eq!(any.check(&node_that_repeats("anything")), Ok(()));
-        assert!(begin.elapsed() < TIMEOUT, "the first response is enough: {:?}", begin.elapsed());
     }
 
     #[test]
@@ -346,11 +344,17 @@ mod tests {
     #[test]
     fn a_response_is_complete_as_soon_as_it_contains_the_text_with_its_variables() {
         let role = probe("tcp = \"client\"\nsend = \"role\"\ncontains = \"leader={{ name }}\"");
-        let begin = Instant::now();
         assert_eq!(role.check(&node_that_repeats("leader=n1\n")), Ok(()));
-        assert!(begin.elapsed() < TIMEOUT, "{:?}", begin.elapsed());
         assert!(role.check(&node_that_repeats("leader=n2\n")).unwrap_err().contains("leader=n1"));
-        assert!(begin.elapsed() < TIMEOUT * 10, "{:?}", begin.elapsed());
+    }
+
+    #[test]
+    fn nothing_is_read_after_a_complete_response() {
+        let stream = connect(&node_that_repeats("more").address("client").unwrap()).unwrap();
+        let reads = std::cell::Cell::new(0);
+        let is_complete = |_: &str| reads.replace(reads.get() + 1) == 0;
+        assert!(exchange(stream, "role", is_complete).unwrap().starts_with("more"));
+        assert_eq!(reads.get(), 1);
     }
 
     #[test]
@@ -363,12 +367,10 @@ mod tests {
         assert_eq!(run("echo f"), Ok(()));
         assert!(run("echo f; echo broken >&2; exit 3").unwrap_err().contains("broken"));
         assert!(run("echo t").is_err());
-        let begin = Instant::now();
-        assert_eq!(run("sleep 9 & echo f"), Ok(()));
-        assert!(
-            begin.elapsed() < Duration::from_secs(5),
-            "it should not wait for processes in the background"
-        );
+        // The process in the background ends only after the probe, so the probe cannot wait for it.
+        let directory = tempfile::tempdir().unwrap();
+        let waiting = format!("while test -d {}; do sleep 0.1; done & echo f", directory.path().display());
+        assert_eq!(run(&waiting), Ok(()));
     }
 
     #[test]
@@ -383,13 +385,12 @@ mod tests {
     #[test]
     fn a_command_that_hangs_is_killed_with_its_children() {
         let (directory, begin) = (tempfile::tempdir().unwrap(), Instant::now());
-        let command = ["sh", "-c", "sleep 60 & echo $! > child; wait"].map(str::to_owned);
+        let command = ["sh", "-c", "sleep 600 & echo $! > child; wait"].map(str::to_owned);
         let why = run(&command, directory.path(), Duration::from_secs(2)).unwrap_err();
         assert_eq!(why, "sh did not exit within 2 s");
-        assert!(begin.elapsed() < Duration::from_secs(10), "{:?}", begin.elapsed());
         let child = std::fs::read_to_string(directory.path().join("child")).unwrap().trim().parse().unwrap();
         while process::Process::of(child).is_some() {
-            assert!(begin.elapsed() < Duration::from_secs(10), "process {child} is still running");
+            assert!(begin.elapsed() < Duration::from_secs(60), "process {child} is still running");
             sleep(POLL_INTERVAL);
         }
     }

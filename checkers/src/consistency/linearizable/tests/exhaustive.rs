@@ -107,13 +107,19 @@ fn the_shapes_are_the_interval_orders() {
 /// Checks both kinds of register: initially empty, and with the first of the two values. The expected counts were
 /// measured once; they can only change with the enumeration.
 #[test]
-fn algorithms_agree_with_brute_force_on_every_history_of_up_to_five_operations() {
-    let counted =
-        |initial| (1..=5).map(|n| check_all_objects(n, initial)).fold(Count::default(), Count::plus);
-    let from_nothing = Count { all: 2_761_813, yes: 511_917, unique_yes: 21_898, unique_no: 198_859 };
-    assert_eq!(counted(0), from_nothing);
-    let from_a_value = Count { all: 5_440_073, yes: 566_773, unique_yes: 2_320, unique_no: 67_047 };
-    assert_eq!(counted(1), from_a_value);
+fn algorithms_agree_with_brute_force_on_every_history_of_a_few_operations() {
+    let counted = |initial| {
+        (1..=tiers::scaled(3, 5)).map(|n| check_all_objects(n, initial)).fold(Count::default(), Count::plus)
+    };
+    let of_three = [
+        Count { all: 3_045, yes: 1_117, unique_yes: 361, unique_no: 813 },
+        Count { all: 5_945, yes: 1_501, unique_yes: 97, unique_no: 486 },
+    ];
+    let of_five = [
+        Count { all: 2_761_813, yes: 511_917, unique_yes: 21_898, unique_no: 198_859 },
+        Count { all: 5_440_073, yes: 566_773, unique_yes: 2_320, unique_no: 67_047 },
+    ];
+    assert_eq!([0, 1].map(counted), tiers::scaled(of_three, of_five));
 }
 
 /// Returns the possible outcomes of a call.
@@ -171,11 +177,11 @@ fn translated(call: &Call, outcome: &Outcome, (from, to): Interval) -> Result<Op
 
 /// Starts from histories, so that the preparation is tested as well.
 #[test]
-fn verdicts_agree_with_brute_force_for_every_call_and_outcome_in_up_to_three_operations() {
+fn verdicts_agree_with_brute_force_for_every_call_and_outcome_in_a_few_operations() {
     let labels: Vec<(Call, Outcome)> =
         calls().iter().flat_map(|call| outcomes(call).into_iter().map(|o| (call.clone(), o))).collect();
     let (mut yes, mut no) = (0, 0);
-    for shape in (1..=3).flat_map(shapes) {
+    for shape in (1..=tiers::scaled(2, 3)).flat_map(shapes) {
         let at = indexes(&shape);
         label(&shape, &|_| labels.len(), &mut |chosen| {
             let mut events = vec![None; 2 * shape.len()];
@@ -199,5 +205,5 @@ fn verdicts_agree_with_brute_force_for_every_call_and_outcome_in_up_to_three_ope
             *(if expected { &mut yes } else { &mut no }) += 1;
         });
     }
-    assert_eq!((yes, no), (79_307, 256_179));
+    assert_eq!((yes, no), tiers::scaled((1_215, 2_169), (79_307, 256_179)));
 }

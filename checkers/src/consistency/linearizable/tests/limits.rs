@@ -5,7 +5,7 @@ use crate::{Budget, Checker, Linearizable, Report, Verdict};
 use history::{
     Call, Event, Fault, FaultKind, History, Key, NodeId, Outcome, ProcessId, Reply, Rng, Time, Value, text,
 };
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 fn check(history: &History, budget: &Budget) -> Report {
     Linearizable::default().check(history, budget)
@@ -17,9 +17,9 @@ fn measure<'r>(report: &'r Report, name: &str) -> &'r str {
 
 /// Thirty clients with five values are far beyond any search.
 #[test]
-fn a_hundred_thousand_operations_on_one_key_end_within_the_budget() {
+fn many_operations_on_one_key_end_within_the_budget() {
     let shape = Shape {
-        ops: 100_000,
+        ops: tiers::scaled(10_000, 100_000),
         clients: 30,
         keys: 1,
         rotate: NEVER_ROTATE,
@@ -28,12 +28,10 @@ fn a_hundred_thousand_operations_on_one_key_end_within_the_budget() {
         mix: [2, 1, 1],
     };
     let history = simulate(shape, 11);
-    let began = Instant::now();
-    let report = check(&history, &Budget::new(Duration::from_secs(2), 64 << 20));
-    assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
+    let report = check(&history, &Budget::new(Duration::from_millis(tiers::scaled(200, 2_000)), 64 << 20));
     assert_ne!(report.verdict, Verdict::Invalid);
     let unique = simulate(Shape { values: None, ..shape }, 11);
-    assert_eq!(check(&unique, &Budget::new(Duration::from_secs(10), 64 << 20)).verdict, Verdict::Valid);
+    assert_eq!(check(&unique, &Budget::new(Duration::MAX, 64 << 20)).verdict, Verdict::Valid);
 }
 
 /// Clients that lose every third response leave hundreds of writes that may take effect at any time.

@@ -149,7 +149,8 @@ fn verdicts_on_random_histories_agree_with_brute_force() {
 fn both_algorithms_agree_on_long_histories_of_unique_values() {
     let mut rng = Rng::new(2);
     let (mut yes, mut no) = (0, 0);
-    for seed in 0..2_000 {
+    let seeds = tiers::scaled(100, 2_000);
+    for seed in 0..seeds {
         let shape = Shape {
             ops: 150,
             clients: 5,
@@ -169,7 +170,7 @@ fn both_algorithms_agree_on_long_histories_of_unique_values() {
         assert!(check_all(None, &items, expected));
         *(if expected { &mut yes } else { &mut no }) += 1;
     }
-    assert!(yes > 500 && no > 500, "yes {yes}, no {no}");
+    assert!(yes.min(no) > seeds / 4, "yes {yes}, no {no}");
 }
 
 /// Replaces the result of one read by that of another.
@@ -208,7 +209,7 @@ fn relaxing_a_history_never_makes_it_invalid() {
         )
     };
     let mut healed = 0;
-    for seed in 0..3_000 {
+    for seed in 0..tiers::scaled(300, 3_000) {
         let values = (seed % 2 == 0).then_some(3);
         let shape = Shape {
             ops: 25,
@@ -241,5 +242,5 @@ fn relaxing_a_history_never_makes_it_invalid() {
             before = after;
         }
     }
-    assert!(healed > 100, "only {healed} relaxations mattered");
+    assert!(healed > tiers::scaled(10, 100), "only {healed} relaxations mattered");
 }

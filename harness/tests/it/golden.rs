@@ -1,0 +1,79 @@
+//! The output of commands, word for word.
+//!
+//! A file in `tests/golden` is a session in a shell. Each line that begins with `$ ` is run in the same empty directory, and is
+//! followed by its output and by its exit code, unless that is 0. `just renew` writes the files anew.
+
+use crate::stale_read;
+use crate::test_program::ProgramResult;
+use regex::Regex;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// Patterns of what differs between runs, and their replacements.
+const VARYING: [(&str, &str); 2] =
+    [(r"[0-9]{8}T[0-9]{6}\.[0-9]{3}", "DATE"), (r" +[0-9.]+ [kM]B(?-u:\b)", " SIZE")];
+
+/// Compares a file with this text, or replaces it if `UPDATE_GOLDENFILES` is 1. The path is relative to `tests`.
+pub fn compare(file: &str, text: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(file);
+    let mut mint = goldenfile::Mint::new(path.parent().expect("it is in a folder"));
+    let copy = mint.new_goldenpath(path.file_name().expect("it has a name")).expect("the name is relative");
+    fs::write(copy, text).expect("it can be written");
+}
+
+/// Runs a command line, and returns its output with its exit code.
+fn output_of(line: &str, directory: &Path) -> String {
+    let programs = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().expect("it is in a folder");
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("exec 2>&1; {line}")]).current_dir(directory).env_clear();
+    shell.envs([("PATH", path.as_str()), ("COLUMNS", "120"), ("STALE_READ", &stale_read::test().join(" "))]);
+    let ended = ProgramResult::of(shell.output().expect("there is a shell"));
+    match ended.code.expect("it is not killed") {
+        0 => ended.out,
+        code => format!("{}[exit {code}]\n", ended.out),
+    }
+}
+
+fn check_session(name: &str) {
+    let file = format!("golden/{name}.txt");
+    let stored = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(&file));
+    let directory = TempDir::new().expect("there is a temporary directory");
+    let lines =
+        stored.as_deref().expect("the file exists").lines().filter_map(|line| line.strip_prefix("$ "));
+    let commands: Vec<String> =
+        lines.map(|line| format!("$ {line}\n{}", output_of(line, directory.path()))).collect();
+    assert!(!commands.is_empty(), "{file} has no commands");
+    let mut session = commands.join("\n");
+    for (pattern, replacement) in VARYING {
+        session = Regex::new(pattern).expect("it is valid").replace_all(&session, replacement).into_owned();
+    }
+    compare(&file, &session);
+}
+
+#[test]
+fn help_texts() {
+    check_session("help");
+}
+
+#[test]
+fn lists() {
+    check_session("list");
+}
+
+#[test]
+fn simulated_runs() {
+    check_session("test");
+}
+
+#[test]
+fn checks_of_histories() {
+    check_session("check");
+}
+
+#[test]
+fn sweeps_and_comparisons() {
+    check_session("sweep");
+}
