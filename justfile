@@ -1,0 +1,54 @@
+# The commands for working on Tribunal; `just` lists them. CONTRIBUTING.md explains the tiers of tests.
+
+set positional-arguments
+
+export TRIBUNAL_CORPUS := env("TRIBUNAL_CORPUS", justfile_directory() / "target/corpus")
+
+[private]
+list:
+    @just --list --unsorted
+
+# Run the default tier, which needs neither root nor packages
+test *args:
+    cargo test --workspace "$@"
+
+# Run the real tier as root, or the tests whose names contain the arguments
+real *args:
+    scripts/corpus "$TRIBUNAL_CORPUS"
+    static=$(.ci/static) && eval "$static" && cargo nextest run --workspace --profile real --run-ignored only "$@"
+
+# Run the soak tier as root, or one part: tests [NAME...], fuzz, kernels, arm64
+soak *args:
+    scripts/soak "$@"
+
+# Write golden files and stored seeds anew; review them with `git diff`
+renew:
+    UPDATE_GOLDENFILES=1 cargo test --profile soak --test it -- --ignored soak_the_stored_seed
+    just renew-outputs
+
+# Write only the golden files anew, which is quick
+renew-outputs:
+    UPDATE_GOLDENFILES=1 cargo test --workspace --tests -- golden script explanations_of_every_kind the_page_of_protocols
+
+# Run all linters
+lint:
+    cargo fmt --all --check
+    cargo clippy --workspace --all-targets -- -D warnings
+    # The checkers as other programs use them, without the features that only the program needs.
+    cargo clippy --package tribunal-checkers -- -D warnings
+    RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
+    cargo deny check --hide-inclusion-graph bans licenses sources
+    actionlint
+    scripts/lint-scripts
+
+# Run all that CI runs, as root; this installs packages
+ci:
+    .ci/run
+
+# Build the static program, and pack it as .tar.gz, .deb and wheel
+package *args:
+    scripts/package "$@"
+
+# Run `tribunal bench` with the profile that users install: checkers, protocols or clients
+bench *args="checkers":
+    cargo run --profile dist -- bench "$@"
