@@ -28,7 +28,7 @@ fn cases() -> u64 {
     std::env::var("TRIBUNAL_CASES")
         .ok()
         .and_then(|cases| cases.parse().ok())
-        .unwrap_or(tiers::scaled(20, 160))
+        .unwrap_or(tiers::scaled(40, 160))
 }
 
 fn by_model(object: &Object, history: &History) -> Report {

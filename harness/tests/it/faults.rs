@@ -128,7 +128,9 @@ fn a_new_leader_is_killed_immediately() {
 fn a_node_is_stopped_when_it_receives_the_awaited_message() {
     let trial = Trial {
         compaction: Compaction { every: 20, keep: 5, chunk: 1024 },
-        time: Duration::from_secs(16),
+        time: Duration::from_secs(20),
+        interval: Duration::from_secs(2),
+        rate: 200.0,
         ..trial(fault_specs("partition,crash@received:install"), 2)
     };
     let outcome = run_trial(&trial).unwrap();

@@ -235,7 +235,7 @@ fn every_protocol_is_valid_with_every_supported_workload() {
             workload: workload.name,
             retry: protocol.detects_retries && number % 2 == 1,
             time: Duration::from_secs(tiers::scaled(2, 8)),
-            rate: tiers::scaled(40.0, 200.0),
+            rate: tiers::scaled(60.0, 200.0),
             ..Trial::of(protocol.name, seed)
         };
         let run = || trial.run().map_err(|error| format!("{what}: {error}"));
