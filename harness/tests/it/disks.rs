@@ -106,6 +106,13 @@ impl TestCluster {
         }
     }
 
+    /// Writes until this many writes were acknowledged, so that the size of the logs does not depend on the machine.
+    fn write_until(&mut self, count: u32) {
+        while self.count < count {
+            self.write_for(Duration::ZERO);
+        }
+    }
+
     fn await_write(&mut self) {
         match self.next_event() {
             ClusterEvent::Completed { outcome, .. } => self.record_outcome(&outcome),
@@ -247,9 +254,9 @@ fn terminated_nodes_exit_cleanly_and_lose_nothing() {
 #[ignore = "real: needs root and FUSE"]
 fn the_effect_of_a_power_cut_on_unsynced_data_can_be_chosen() {
     for unsynced in [Unsynced::Lost, Unsynced::Torn] {
-        // A node that never syncs has many unsynced bytes.
+        // A node that never syncs has many unsynced bytes. Of a few sectors, a torn write may keep none.
         let mut test_cluster = TestCluster::new(Some("no-sync"));
-        test_cluster.write_for(Duration::from_millis(600));
+        test_cluster.write_until(400);
         let text = test_cluster.installed(Fault::Crash { nodes: NodeId::all(3), unsynced: Some(unsynced) });
         let torn = unsynced == Unsynced::Torn;
         assert_eq!(text.matches("torn: ").count(), if torn { 3 } else { 0 }, "{text}");
@@ -342,9 +349,7 @@ fn a_flipped_bit_is_detected_and_lost_data_is_replicated_again() {
 fn a_node_with_a_damaged_log_stays_down_and_the_others_continue() {
     let mut test_cluster = TestCluster::new(None);
     // Damage in the middle needs a log of 4 KiB.
-    while test_cluster.count < 200 {
-        test_cluster.write_for(Duration::ZERO);
-    }
+    test_cluster.write_until(200);
     let leader = test_cluster.settled_leader();
     let rot = Fault::Damage { nodes: vec![leader], damage: FileCorruption::Rot { file: None } };
     let damaged = test_cluster.installed(rot);
