@@ -1,5 +1,6 @@
 //! Clusters in containers, created by Tribunal or by the user.
 
+use crate::fault_plan::one_at_a_time;
 use crate::ssh_hosts::{check_both_power_cuts, check_valid, installed, run_membership_changes};
 use crate::test_program::{run, tribunal, wait_until};
 use linux::clock::Skew;
@@ -35,12 +36,11 @@ pub fn docker(args: &[&str]) -> String {
 fn five_containers_are_valid_under_every_fault() {
     static_program();
     let store = TempDir::new().expect("there is a temporary directory");
-    let args =
-        ["test", "raft", "--on", "docker", "--time-limit", "26s", "--nemesis-interval", "2s", "--seed", "3"];
     // Membership changes have a test of their own, because they take longer.
-    let kinds = "partition,kill,kill:terminate,crash:lost,crash:torn,pause,packets,clock,disk,pressure";
-    let ended = run(&[&args[..], &["--nemesis", kinds]].concat(), store.path());
     let faults = ["cut", "kill", "terminate", "crash", "pause", "impair", "skew", "sicken", "press"];
+    let [plan, time] = one_at_a_time(&faults, store.path());
+    let ended =
+        run(&["test", "raft", "--on", "docker", "--rate", "100", "--seed", "3", &plan, &time], store.path());
     check_valid(&ended, store.path(), &faults);
     check_both_power_cuts(store.path());
     let filter = format!("label={}", live::DOCKER_LABEL);

@@ -1,5 +1,6 @@
 //! Clusters of local processes.
 
+use crate::fault_plan::one_at_a_time;
 use crate::simulated::each_seed;
 use crate::test_program::{ProgramResult, processes_of, run, tribunal, wait_until};
 use protocols::catalog::PROTOCOLS;
@@ -38,25 +39,17 @@ fn signal(child: &Child, name: &str) {
     assert!(sent.success());
 }
 
-/// Faults that need no privileges, one at a time.
-const PLAN: &str = r#"[
-    ["0.5s", {"packets": {"of": "all", "trouble": {"delay_ms": 5}}}], ["1.5s", {"repair": "packets"}],
-    ["2s", {"partition": "halves"}], ["3s", {"repair": "partition"}],
-    ["3.2s", {"pause": {"these": [1]}}], ["3.6s", {"repair": "pause"}],
-    ["3.8s", {"kill": {"these": [2]}}], ["4.2s", {"repair": "kill"}]
-]"#;
-
 #[test]
 fn five_processes_are_valid_under_faults() {
     let store = store();
-    let plan = store.path().join("plan.json");
-    fs::write(&plan, PLAN).unwrap();
-    let args = ["test", "raft", "--on", "local", "--time-limit", "5s", "--rate", "100", "--timeout", "5s"];
-    let ended = run(&[&args[..], &["--seed", "5", "--plan", plan.to_str().unwrap()]].concat(), store.path());
+    let faults = ["cut", "kill", "pause", "impair"];
+    let [plan, time] = one_at_a_time(&faults, store.path());
+    let ended =
+        run(&["test", "raft", "--on", "local", "--rate", "30", "--seed", "5", &plan, &time], store.path());
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     assert!(ended.out.contains("\nVALID\n"), "{}", ended.transcript());
     let history = history(store.path());
-    for kind in ["cut", "kill", "pause", "impair"] {
+    for kind in faults {
         let installed =
             |line: &&str| line.contains(&format!(r#""fault":{{"{kind}""#)) && line.contains("installed");
         assert!(

@@ -13,6 +13,7 @@ mod containers;
 mod detected_bugs;
 mod disks;
 mod edges;
+mod fault_plan;
 mod faults;
 mod formats;
 mod golden;

@@ -1,5 +1,6 @@
 //! Clusters in network namespaces, as root and as an unprivileged user.
 
+use crate::fault_plan::one_at_a_time;
 use crate::test_program::{ProgramResult, install, processes_of};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -10,6 +11,9 @@ use tempfile::TempDir;
 
 /// The id of a user without rights, which exists on every Linux.
 const UNPRIVILEGED: u32 = 65_534;
+
+/// The faults that need no privileges.
+const FAULTS: [&str; 7] = ["cut", "kill", "terminate", "pause", "impair", "skew", "members"];
 
 /// Returns the links, mounts and nodes that a cluster has left on the host.
 fn traces(store: &Path) -> Vec<String> {
@@ -28,11 +32,9 @@ fn run_with_faults(store: &Path, user: Option<u32>) -> ProgramResult {
     let program = store.join("tribunal");
     install(Path::new(env!("CARGO_BIN_EXE_tribunal")), &program);
     fs::set_permissions(store, fs::Permissions::from_mode(0o777)).expect("the store is ours");
-    let args =
-        ["test", "raft", "--on", "netns", "--time-limit", "18s", "--nemesis-interval", "2s", "--rate", "300"];
-    let nemesis = ["--nemesis", "partition,kill,kill:terminate,pause,packets,clock,members", "--seed", "11"];
+    let args = ["test", "raft", "--on", "netns", "--rate", "100", "--seed", "11"];
     let mut command = Command::new(&program);
-    command.args(args).args(nemesis).env("TRIBUNAL_STORE", store.join("runs"));
+    command.args(args).args(one_at_a_time(&FAULTS, store)).env("TRIBUNAL_STORE", store.join("runs"));
     command.current_dir(store);
     if let Some(user) = user {
         command.uid(user).gid(user);
@@ -46,7 +48,7 @@ fn run_five_namespaces_under_faults(user: Option<u32>) {
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     let history =
         fs::read_to_string(store.path().join("runs/latest/history.jsonl")).expect("it was recorded");
-    for kind in ["cut", "kill", "terminate", "pause", "impair", "skew", "members"] {
+    for kind in FAULTS {
         let installed =
             |line: &str| line.contains(&format!(r#""fault":{{"{kind}""#)) && line.contains("installed");
         assert!(history.lines().any(installed), "{kind} was never installed\n{}", ended.transcript());

@@ -1,5 +1,6 @@
 //! Clusters on SSH hosts.
 
+use crate::fault_plan::one_at_a_time;
 use crate::test_program::{ProgramResult, run};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -106,12 +107,10 @@ fn five_ssh_hosts_are_valid_under_every_fault() {
     let machines = SshHosts::up(store.path());
     let ssh_args = machines.args();
     let ssh_args: Vec<&str> = ssh_args.iter().map(String::as_str).collect();
-    let args =
-        ["test", "raft", "--on", "ssh", "--time-limit", "20s", "--nemesis-interval", "1200ms", "--seed", "3"];
-    let kinds = "partition,kill,kill:terminate,crash:lost,crash:torn,pause,packets,clock,disk";
-    let kinds = ["--nemesis", kinds];
-    let ended = run(&[&args[..], &kinds, &ssh_args].concat(), &store.path().join("runs"));
     let faults = ["cut", "kill", "terminate", "crash", "pause", "impair", "skew", "sicken"];
+    let [plan, time] = one_at_a_time(&faults, store.path());
+    let args = ["test", "raft", "--on", "ssh", "--rate", "100", "--seed", "3", &plan, &time];
+    let ended = run(&[&args[..], &ssh_args].concat(), &store.path().join("runs"));
     check_valid(&ended, &store.path().join("runs"), &faults);
     check_both_power_cuts(&store.path().join("runs"));
     let doctor = run(&[&["doctor", "--on", "ssh"][..], &ssh_args].concat(), store.path());

@@ -1,5 +1,6 @@
 //! Systems with a definition: the example that `tribunal init` writes, those that are part of the program, and mistakes.
 
+use crate::fault_plan::one_at_a_time;
 use crate::test_program::{ProgramResult, processes_with, run, tribunal};
 use std::fs;
 use std::net::TcpListener;
@@ -89,20 +90,12 @@ fn left_behind(directory: &Path) -> Vec<String> {
     processes_with(directory, "")
 }
 
-/// A fault that overlaps another one could hide its effect.
-const ONE_FAULT_AT_A_TIME: &str = r#"[
-    ["0.5s", {"clock": {"of": "all", "jump_ms": 4096, "rate_ppm": 1000000}}], ["3s", {"repair": "clock"}],
-    ["4s", {"pause": {"these": [2]}}], ["5s", {"repair": "pause"}],
-    ["6s", {"kill": {"these": [1]}}], ["7s", {"repair": "kill"}]
-]"#;
-
 #[test]
 #[ignore = "real: needs python3"]
 fn the_example_is_linearizable_under_faults() {
     let example = Example::new();
-    let plan = example.path("plan.json");
-    fs::write(&plan, ONE_FAULT_AT_A_TIME).unwrap();
-    let ended = example.test(&["--plan", plan.to_str().unwrap()]);
+    let [plan, _] = one_at_a_time(&["kill", "pause", "skew"], &example.path(""));
+    let ended = example.test(&[&plan]);
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     let latest = example.store().join("latest");
     let history = fs::read_to_string(latest.join("history.jsonl")).unwrap();
@@ -279,9 +272,8 @@ fn etcd_keeps_its_guarantees_under_faults() {
     let store = TempDir::new().expect("there is a temporary directory");
     for workload in tiers::scaled(&["register"][..], &["register", "append"]) {
         let args = ["test", "etcd", "--on", "netns", "--nodes", "3", "--workload", workload, "--seed", "3"];
-        let faults =
-            ["--nemesis", "partition,kill,pause,clock", "--nemesis-interval", "2s", "--time-limit", "15s"];
-        let ended = run(&[&args[..], &faults].concat(), store.path());
+        let [plan, time] = one_at_a_time(&["cut", "kill", "pause", "skew"], store.path());
+        let ended = run(&[&args[..], &[&plan, &time]].concat(), store.path());
         assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     }
     assert_eq!(left_behind(store.path()), Vec::<String>::new());
