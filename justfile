@@ -30,11 +30,11 @@ renew:
 renew-outputs:
     UPDATE_GOLDENFILES=1 cargo test --workspace --tests -- golden script explanations_of_every_kind the_page_of_protocols
 
-# Run all linters
+# The second clippy checks the checkers as other programs use them, without the features that only the program needs.
+[doc("Run all linters")]
 lint:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
-    # The checkers as other programs use them, without the features that only the program needs.
     cargo clippy --package tribunal-checkers -- -D warnings
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
     cargo deny check --hide-inclusion-graph bans licenses sources
