@@ -1,7 +1,7 @@
 //! The time for deploying five nodes, and for injecting and repairing a partition, on each available target. It is
 //! measured until the evidence is complete, which includes a test packet over each link and the packet counters.
 //!
-//! Containers need `TRIBUNAL_STATIC` (see docs/DOCKER.md). Hosts need `TRIBUNAL_MACHINES`, a directory created by
+//! Containers need `TRIBUNAL_STATIC` (see docs/guides/install.md). Hosts need `TRIBUNAL_MACHINES`, a directory created by
 //! `scripts/ssh-machines up`. All targets need root.
 
 use cluster::{Cluster, ClusterEvent, System};

@@ -144,10 +144,10 @@ pub struct TestArgs {
     ///
     /// After `:` an item can name a variant or the affected nodes: `partition:ring`, `kill:loop`, `pause:primaries`,
     /// `partition:mute:n1+n3`. After `@` it can name the event that triggers it: `kill@new-leader`. See `tribunal
-    /// list nemeses` and docs/NEMESIS.md.
+    /// list nemeses` and docs/reference/faults.md.
     #[arg(long, value_name = "LIST")]
     pub nemesis: Option<String>,
-    /// Read faults, weights, times and limits from this file (nemesis.toml, see docs/NEMESIS.md)
+    /// Read faults, weights, times and limits from this file (see docs/reference/nemesis-file.md)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "plan"])]
     pub nemesis_file: Option<PathBuf>,
     /// Let the seed choose faults, workload, and the numbers of nodes, clients and keys, except where other flags set them
@@ -257,7 +257,7 @@ impl TestArgs {
       interpret nil as Knossos does in its own test data
 
 With several files the exit code is the worst one: 1 before 255, 254, 2 and 0.
-docs/FORMATS.md describes the supported formats.")]
+docs/reference/other-histories.md describes the supported formats.")]
 pub struct CheckArgs {
     /// Run directories, or histories in any supported format, optionally compressed with gzip or zstd
     #[arg(required = true, value_name = "FILE")]
@@ -287,7 +287,7 @@ pub struct CheckArgs {
     /// Treat nil as an unknown result when it is read, instead of an unwritten register or an empty list or set
     #[arg(long)]
     pub nil_is_unknown: bool,
-    /// Transaction records of the nodes, for --model atomicity (see docs/FORMATS.md)
+    /// Transaction records of the nodes, for --model atomicity (see docs/reference/transactions.md)
     #[arg(long, value_name = "FILE")]
     pub records: Option<PathBuf>,
     /// Regular expression that no log line may match, for --model log-pattern [default: panics, races, failed
@@ -456,11 +456,11 @@ pub struct EngineArgs {
         value_parser = StringValueParser::new().map(absolute)
     )]
     pub docker_command: String,
-    /// Static build of this program to run in containers, if this one is linked dynamically (see docs/DOCKER.md)
+    /// Static build of this program to run in containers, if this one is linked dynamically (see docs/guides/install.md)
     #[arg(long, value_name = "FILE", env = STATIC_BINARY_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub static_binary: Option<PathBuf>,
     /// Use these running containers for --on docker, one per node, in this order. They get faults and repairs, but
-    /// are not created or removed (see docs/DOCKER.md)
+    /// are not created or removed (see docs/guides/docker.md)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub containers: Vec<String>,
     /// Use the running containers of this Docker Compose file for --on docker, as with --containers
@@ -475,7 +475,7 @@ pub struct EngineArgs {
 /// Options for nodes on other hosts (`--on ssh`).
 #[derive(Debug, Clone, PartialEq, clap::Args)]
 pub struct SshArgs {
-    /// File that lists the hosts for --on ssh, one per line (see docs/SSH.md)
+    /// File that lists the hosts for --on ssh, one per line (see docs/guides/ssh.md)
     #[arg(long, alias = "nodes-file", value_name = "FILE")]
     pub hosts: Option<PathBuf>,
     /// Login name for hosts without one in the file [default: from ssh_config, or your own]

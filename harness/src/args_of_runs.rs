@@ -64,10 +64,10 @@ pub struct ReplayArgs {
     /// as anomaly, new-leader:2 (the second one) or fault:3-1s (a second before the third fault)
     #[arg(long, value_name = "TIME")]
     pub until: Option<StopTime>,
-    /// Continue N times from there with other seeds, and keep the runs with anomalies (see docs/DETERMINISTIC.md)
+    /// Continue N times from there with other seeds, and keep the runs with anomalies (see docs/guides/replay.md)
     #[arg(long, requires = "until", conflicts_with_all = ["times", "shell"], value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub branches: Option<u32>,
-    /// Open a shell in the machine that --until stopped: with its files, processes and sockets (see docs/DETERMINISTIC.md)
+    /// Open a shell in the machine that --until stopped: with its files, processes and sockets (see docs/guides/vm.md)
     #[arg(long, requires = "until", conflicts_with = "times")]
     pub shell: bool,
     /// Directory for run directories
@@ -125,7 +125,7 @@ pub struct SweepArgs {
     /// Known bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was found
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bug: Vec<String>,
-    /// Read the combinations from this file (see docs/CI.md)
+    /// Read the combinations from this file (see docs/guides/sweeps.md)
     #[arg(long, value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug", "options"])]
     pub suite: Option<PathBuf>,
     /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables of GitLab,

@@ -200,7 +200,7 @@ fn nemesis_spec(args: &TestArgs, abilities: &Abilities, rng: &Rng) -> Result<Nem
     if let Some(fault) = spec.fault_specs.iter().find(|fault| lacks_leader(fault)) {
         let why = format!("the nodes of {} do not report which of them is the leader", system.name());
         return Err(HarnessError::new(format!("inject {fault}"), why).advise(
-            "Select other nodes or moments, or add the probe `leader` to [cluster] in the definition (docs/SYSTEMS.md).",
+            "Select other nodes or moments, or add the probe `leader` to [cluster] in the definition (docs/reference/definitions.md).",
         ));
     }
     let mut spec = if args.swarm { nemesis::swarm(spec, &abilities.messages, rng) } else { spec };
@@ -219,7 +219,7 @@ fn read_plan(path: &Path, nodes: u16) -> Result<Plan, HarnessError> {
     let text = read(path)?;
     Plan::read(&text, nodes).map_err(|error| {
         HarnessError::new(format!("follow the plan {}", path.display()), error)
-            .advise("See docs/NEMESIS.md for the format of plans.")
+            .advise("See docs/reference/plans.md for the format of plans.")
     })
 }
 

@@ -354,7 +354,7 @@ pub fn warn_without_effect(args: &TestArgs) {
 pub fn hosts(args: &SshArgs) -> Result<Vec<HostLine>, HarnessError> {
     let file = args.hosts.as_deref().ok_or_else(|| {
         HarnessError::new("connect to hosts", "no hosts are given")
-            .advise("List them in a file and use --hosts FILE (docs/SSH.md).")
+            .advise("List them in a file and use --hosts FILE (docs/guides/ssh.md).")
     })?;
     // Logins, agents and nodes have different working directories.
     if !args.remote_dir.starts_with('/') {

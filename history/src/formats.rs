@@ -1,7 +1,7 @@
 //! Readers for the history formats of other tools, and for the two formats of Tribunal.
 //!
 //! Every reader streams: it passes on one [`TimedEvent`] after the other and keeps only open calls, and the names of
-//! keys and values that are not integers. `docs/FORMATS.md` documents what is supported of each format.
+//! keys and values that are not integers. `docs/reference/other-histories.md` documents what is supported of each format.
 
 mod awdit;
 mod calls;

@@ -2,7 +2,7 @@
 //!
 //! The first line names the format and its version; every further line is one [`TimedEvent`]. If the writing process
 //! is killed, the last line may be torn: the reader reports it and keeps the rest. A malformed line anywhere else is
-//! an error with its line number, because a history with a gap proves nothing. `docs/FORMATS.md` documents the
+//! an error with its line number, because a history with a gap proves nothing. `docs/reference/history.md` documents the
 //! fields.
 
 mod fast_parser;

@@ -1,4 +1,4 @@
-//! The outcomes of operations. `docs/OUTCOMES.md` decides the hard cases.
+//! The outcomes of operations. `docs/reference/outcomes.md` decides the hard cases.
 
 use crate::ledger::LogPage;
 use crate::{Key, NodeId, ProcessId, Value};

@@ -389,9 +389,12 @@ mod tests {
         }
     }
 
-    /// Returns the first code block of docs/NEMESIS.md in this language.
+    /// Returns the first code block in this language on the pages about nemesis files and plans.
     fn example(language: &str) -> &'static str {
-        let page = include_str!("../../docs/NEMESIS.md");
+        let page = concat!(
+            include_str!("../../docs/reference/nemesis-file.md"),
+            include_str!("../../docs/reference/plans.md")
+        );
         let block = page.split_once(&format!("```{language}\n")).expect("there is an example").1;
         block.split("```").next().expect("split yields at least one part")
     }

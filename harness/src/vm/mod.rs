@@ -1,5 +1,5 @@
 //! `--on vm`: runs a test in a virtual machine whose time and randomness depend only on the seed, so that real systems repeat
-//! a run exactly. `docs/DETERMINISTIC.md` describes how.
+//! a run exactly. `docs/guides/vm.md` describes how.
 //!
 //! The machine runs this program with `--on netns`. The host builds its files ([`initramfs`]), boots it once for each system
 //! ([`snapshot`]), continues it with a test ([`machine`]), and checks the history that comes out.

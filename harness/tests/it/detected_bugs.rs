@@ -36,7 +36,7 @@ const fn shared(
     DetectedBug { workload, bug, others: Some((others, why)) }
 }
 
-/// For each workload, in the order of `WORKLOADS`, a bug that it finds. `docs/PROTOCOLS.md` lists them.
+/// For each workload, in the order of `WORKLOADS`, a bug that it finds. `docs/reference/workloads.md` lists them.
 pub const DETECTED_BUGS: &[DetectedBug] = &[
     only("register", Bug::CasComparesOld),
     shared(

@@ -1,4 +1,4 @@
-//! The examples in `docs/FORMATS.md` are valid and complete.
+//! The examples in `docs/reference` are valid and complete.
 
 use history::{
     AwaitedEvent, Call, Event, Evidence, FailReason, Fault, Injection, Mop, NodeId, Outcome, Phase,
@@ -12,16 +12,24 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../docs/FORMATS.md");
+const PAGES: &str = concat!(
+    include_str!("../../../docs/reference/compact.md"),
+    include_str!("../../../docs/reference/history.md"),
+    include_str!("../../../docs/reference/plans.md"),
+    include_str!("../../../docs/reference/run-directory.md"),
+    include_str!("../../../docs/reference/test-json.md"),
+    include_str!("../../../docs/reference/transactions.md"),
+    include_str!("../../../docs/reference/verdict-json.md"),
+);
 
 /// Returns the contents of every block that begins with ```` ```language name ````.
 fn blocks(language: &str, name: &str) -> Vec<&'static str> {
     let fence = format!("```{language} {name}\n");
     let mut found = Vec::new();
-    for part in PAGE.split(fence.as_str()).skip(1) {
+    for part in PAGES.split(fence.as_str()).skip(1) {
         found.push(part.split("```").next().expect("split yields at least one part"));
     }
-    assert!(!found.is_empty(), "docs/FORMATS.md has no block {name:?}");
+    assert!(!found.is_empty(), "docs/reference has no block {name:?}");
     found
 }
 
@@ -364,7 +372,7 @@ fn operations_and_observations_are_read_as_documented() {
 
 #[test]
 fn the_examples_for_ci_systems_are_valid() {
-    let page = include_str!("../../../docs/CI.md");
+    let page = include_str!("../../../docs/guides/ci.md");
     let examples: Vec<&str> =
         page.split("```yaml\n").skip(1).filter_map(|part| part.split("```").next()).collect();
     assert_eq!(examples.len(), 2);

@@ -23,6 +23,7 @@ mod liveness;
 mod local;
 mod log_damage;
 mod malformed;
+mod manual;
 mod members;
 mod model_histories;
 mod netns;

@@ -39,13 +39,16 @@ fn soak_every_package_can_be_installed_and_used_without_a_compiler() {
         "man/man1/tribunal-test.1.gz",
         "bash-completion/completions/tribunal",
         "doc/tribunal/copyright",
-        "doc/tribunal/docs/SSH.md",
+        "doc/tribunal/docs/guides/ssh.md",
     ] {
         assert!(at.join("deb/usr/share").join(file).exists(), "{file} is missing");
     }
     run(at, &["sh", "-c", "/usr/bin/python3 -m pip install --no-index --target wheel packages/*.whl"]);
     test_raft(&at.join("wheel/bin/tribunal"));
-    assert!(at.join("wheel/share/doc/tribunal/docs/SSH.md").exists(), "the wheel lacks the documentation");
+    assert!(
+        at.join("wheel/share/doc/tribunal/docs/guides/ssh.md").exists(),
+        "the wheel lacks the documentation"
+    );
 }
 
 /// A processor that is not this machine's: its name, Debian's name of it, and its number in the header of a program.

@@ -1,26 +1,32 @@
-//! `docs/PROTOCOLS.md` matches the code.
+//! The pages of the manual about protocols, workloads and known bugs match the code.
 
 use crate::detected_bugs::{DETECTED_BUGS, DetectedBug};
+use crate::golden::compare;
 use protocols::Bug;
 use protocols::catalog::{PROTOCOLS, ProtocolInfo};
 use std::fmt::Write;
 use workloads::{SINGLE_LEVEL, WORKLOADS, WorkloadInfo};
 
-const HEAD: &str = "# Protocols
+const HEAD: &str = "# Protocols of the reference node
 
-The protocols of the reference node: what each one guarantees, the workloads that check it, and the known bugs that can be enabled
-with `--bug`. This page is generated from the code: `just renew`.
+What each protocol guarantees. [Workloads](workloads.md) check that, and [known bugs](bugs.md) violate it. This page is generated from
+the code: `just renew-outputs`.
 
 | Protocol | Documented guarantee | Under these faults | Description |
 |---|---|---|---|
 ";
 
-const MATRIX: &str = "
-## Workloads
+const MATRIX: &str = "# Workloads
 
 The consistency model that each workload checks by default: the strongest one that the protocol documents. `--expect MODEL` selects
 another one. *yes*: the workload has a single guarantee. –: the protocol does not support the operations of the workload.
+This page is generated from the code: `just renew-outputs`.
 
+";
+
+const BUGS: &str = "# Known bugs
+
+`--bug NAME` enables one of these in the reference node. This page is generated from the code: `just renew-outputs`.
 ";
 
 const DETECTED: &str = "
@@ -32,12 +38,6 @@ nor the invariant checks of the simulator find it.
 | Workload | Bug | Protocol | Also found by |
 |---|---|---|---|
 ";
-
-fn page() -> String {
-    let protocols: String = PROTOCOLS.iter().map(row).collect();
-    let detected: String = DETECTED_BUGS.iter().map(detected).collect();
-    format!("{HEAD}{protocols}{MATRIX}{}{}{DETECTED}{detected}", matrix(), bugs())
-}
 
 fn row(protocol: &ProtocolInfo) -> String {
     let ProtocolInfo { name, about, guarantees: claims, tolerates: survives, .. } = protocol;
@@ -111,6 +111,10 @@ fn detected(line: &DetectedBug) -> String {
 }
 
 #[test]
-fn the_page_of_protocols_matches_the_code() {
-    crate::golden::compare("../../docs/PROTOCOLS.md", &page());
+fn generated_pages_match_the_code() {
+    let protocols: String = PROTOCOLS.iter().map(row).collect();
+    let detected: String = DETECTED_BUGS.iter().map(detected).collect();
+    compare("../../docs/reference/protocols.md", &format!("{HEAD}{protocols}"));
+    compare("../../docs/reference/workloads.md", &format!("{MATRIX}{}{DETECTED}{detected}", matrix()));
+    compare("../../docs/reference/bugs.md", &format!("{BUGS}{}", bugs()));
 }

@@ -131,7 +131,7 @@ fn a_password_is_never_stored_and_a_resumed_sweep_takes_it_from_the_environment(
 #[test]
 fn the_suite_in_the_documentation_runs() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let page = include_str!("../../../docs/CI.md");
+    let page = include_str!("../../../docs/guides/sweeps.md");
     let suite = page.split("```toml suite\n").nth(1).and_then(|rest| rest.split("```").next());
     let suite = suite
         .expect("there is an example")

@@ -121,7 +121,7 @@ fn the_example_is_linearizable_under_faults() {
 #[test]
 #[ignore = "soak: runs a real cluster for a long time"]
 fn soak_the_commands_of_the_documentation_test_the_example() {
-    let page = include_str!("../../../docs/SYSTEMS.md");
+    let page = include_str!("../../../docs/guides/own-system.md");
     let commands =
         page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).expect("there are commands");
     let directory = TempDir::new().expect("there is a temporary directory");
@@ -304,7 +304,7 @@ fn redis_loses_nothing_without_faults() {
 #[ignore = "soak: runs every documented finding"]
 fn soak_documented_findings_are_found() {
     let store = TempDir::new().expect("there is a temporary directory");
-    let page = include_str!("../../../docs/SYSTEMS.md");
+    let page = include_str!("../../../docs/findings.md");
     let blocks = page.split("```sh findings\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut verdicts = [0, 0];
     for line in blocks.flat_map(str::lines) {

@@ -9,7 +9,7 @@ use std::process::Command;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-/// The allowed dependencies between crates, as in `docs/ARCHITECTURE.md`. Every crate must be listed.
+/// The allowed dependencies between crates, as in `docs/internals/architecture.md`. Every crate must be listed.
 const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-history", &[]),
     ("tribunal-checkers", &["tribunal-history"]),
@@ -179,7 +179,7 @@ fn a_test_that_is_ignored_must_name_its_tier() {
 
 #[test]
 fn every_dependency_is_documented() {
-    let text = read(&root().join("docs/DEPENDENCIES.md"));
+    let text = read(&root().join("docs/internals/dependencies.md"));
     let listed: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
     let metadata = metadata();
@@ -187,7 +187,7 @@ fn every_dependency_is_documented() {
     let all = packages.iter().flat_map(|package| &package.dependencies);
     let used: BTreeSet<&str> =
         all.filter(|used| used.path.is_none()).map(|used| used.name.as_str()).collect();
-    assert_eq!(listed, used, "docs/DEPENDENCIES.md and the manifests differ");
+    assert_eq!(listed, used, "docs/internals/dependencies.md and the manifests differ");
 }
 
 #[test]
@@ -294,10 +294,10 @@ fn dependencies_of(package: &Package) -> Vec<(String, String)> {
 
 fn forbidden(from: &str, to: &str) -> Option<String> {
     match DEPENDENCIES.iter().find(|(name, _)| *name == from) {
-        None => Some(format!("{from} is missing in docs/ARCHITECTURE.md and in this test")),
+        None => Some(format!("{from} is missing in docs/internals/architecture.md and in this test")),
         Some((HARNESS, _)) => None,
         Some((_, known)) if known.contains(&to) => None,
-        Some(_) => Some(format!("{from} may not depend on {to}: see docs/ARCHITECTURE.md")),
+        Some(_) => Some(format!("{from} may not depend on {to}: see docs/internals/architecture.md")),
     }
 }
 

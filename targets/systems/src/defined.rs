@@ -191,7 +191,7 @@ impl System for DefinedSystem {
         let members = members.as_ref().ok_or_else(|| {
             format!(
                 "the definition of {name} has no section [members], which says how nodes join and leave \
-                 (docs/SYSTEMS.md)"
+                 (docs/reference/definitions.md)"
             )
         })?;
         Ok(MembershipInterface::Administration { adds_before_start: members.adds_before_start() })

@@ -1,5 +1,5 @@
 //! Definitions of systems: how to run one node, how clients reach it, and what the system guarantees.
-//! `docs/SYSTEMS.md` describes the format.
+//! `docs/reference/definitions.md` describes the format.
 
 use crate::supervisor::Probe;
 use crate::variables::Variables;
@@ -214,7 +214,7 @@ impl Definition {
     /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what is expected.
     pub fn read(path: &Path) -> Result<Definition, HarnessError> {
         let failed = |why: String| {
-            let advice = "docs/SYSTEMS.md describes definitions.";
+            let advice = "docs/reference/definitions.md describes definitions.";
             HarnessError::new(format!("read the definition {}", path.display()), why).advise(advice)
         };
         let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;

@@ -1,5 +1,5 @@
 //! Operations and their results as lines of JSON, in the terms of Jepsen: how a client program in any language
-//! communicates with Tribunal. `docs/SYSTEMS.md` describes them.
+//! communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
 
 use history::{Call, CallKind, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value};
 use serde::Deserialize;
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn the_example_in_the_documentation_is_valid() {
-        let page = include_str!("../../../docs/SYSTEMS.md");
+        let page = include_str!("../../../docs/reference/client-protocol.md");
         let example = page.split("```json client\n").nth(1).unwrap().split("```").next().unwrap();
         let lines: Vec<&str> = example.lines().skip(2).collect();
         let key = Key(3);

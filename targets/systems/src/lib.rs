@@ -217,7 +217,10 @@ mod tests {
         let error = adapter_by_name("rafd", Path::new("tribunal"), None, false).err().unwrap().to_string();
         assert!(error.contains("\"rafd\"") && error.contains("Available: raft"), "{error}");
         let error = find("./no-such-file.toml").unwrap_err().to_string();
-        assert!(error.contains("no-such-file.toml") && error.contains("docs/SYSTEMS.md"), "{error}");
+        assert!(
+            error.contains("no-such-file.toml") && error.contains("docs/reference/definitions.md"),
+            "{error}"
+        );
     }
 
     #[test]

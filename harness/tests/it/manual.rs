@@ -1,0 +1,49 @@
+//! The manual in `docs` is complete, and the sources name only pages that exist.
+
+use regex::Regex;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the harness is in the workspace")
+}
+
+/// Returns the text files below a folder, with their contents.
+fn texts(folder: &Path) -> Vec<(PathBuf, String)> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).expect("the folder exists").flatten() {
+        let path = entry.path();
+        if !path.is_dir() {
+            found.extend(fs::read_to_string(&path).map(|text| (path, text)));
+        } else if !["target", "store"].iter().any(|name| path.ends_with(name)) {
+            found.extend(texts(&path));
+        }
+    }
+    found
+}
+
+#[test]
+fn the_sources_name_only_pages_that_exist() {
+    let page = Regex::new(r"docs/[A-Za-z/-]+\.(md|yaml)").expect("it is valid");
+    let mut named = 0;
+    for folder in ["checkers", "harness", "history", "nemesis", "scripts", "targets", "workloads"] {
+        for (path, text) in texts(&root().join(folder)) {
+            for name in page.find_iter(&text).map(|found| found.as_str()) {
+                assert!(root().join(name).exists(), "{} names {name}, which does not exist", path.display());
+                named += 1;
+            }
+        }
+    }
+    assert!(named > 30, "only {named} names were found: the test looks at the wrong place");
+}
+
+#[test]
+fn every_page_is_in_the_table_of_contents() {
+    let docs = root().join("docs");
+    let contents = include_str!("../../../docs/SUMMARY.md");
+    for (path, _) in texts(&docs) {
+        let name = path.strip_prefix(&docs).expect("it is below").to_string_lossy();
+        let is_page = name.ends_with(".md") && name != "SUMMARY.md";
+        assert!(!is_page || contents.contains(&format!("]({name})")), "docs/SUMMARY.md lacks {name}");
+    }
+}
