@@ -26,8 +26,9 @@ pub fn install_script(text: &str, program: &Path) {
 pub fn tribunal(args: &[&str], store: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
     command.args(args).env("TRIBUNAL_STORE", store).env_remove("RUST_LOG");
-    // Saved virtual machines belong to this build, not into the user's cache.
-    command.env("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR"));
+    // Saved virtual machines belong to this build, not into the user's cache. `clean` would remove those of other tests.
+    let cache = if args.first() == Some(&"clean") { store } else { Path::new(env!("CARGO_TARGET_TMPDIR")) };
+    command.env("XDG_CACHE_HOME", cache);
     command
 }
 
