@@ -23,7 +23,7 @@ fn start_long_run(store: &Path, args: &[&str]) -> Child {
     let args = [&["test", "raft", "--on", "local", "--time-limit", "10m", "--rate", "300"], args].concat();
     let child = tribunal(&args, store).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     wait_until("a run that is under way", || history(store).lines().count() > 600);
-    assert_eq!(processes_of(store).len(), 5, "five nodes run: {:?}", processes_of(store));
+    wait_until("a moment at which no node is killed", || processes_of(store).len() == 5);
     child.expect("the program starts")
 }
 
