@@ -43,6 +43,7 @@ mod rng;
 mod sequence;
 pub mod text;
 mod time;
+pub mod typed;
 
 pub use awaited_event::AwaitedEvent;
 pub use call::{Call, CallKind, Mop};

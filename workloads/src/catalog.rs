@@ -72,11 +72,31 @@ pub const WORKLOADS: &[WorkloadInfo] = &[
     crate::election::INFO,
 ];
 
-/// Returns the description of the workload with this name, such as `register`.
+/// The names that Jepsen, Elle and Maelstrom use for workloads, each with its name here.
+const ALIASES: &[(&str, &str)] = &[
+    ("cas-register", "register"),
+    ("lin-kv", "register"),
+    ("linearizable-register", "register"),
+    ("list-append", "append"),
+    ("txn-list-append", "append"),
+    ("wr", "rw"),
+    ("rw-register", "rw"),
+    ("txn-rw-register", "rw"),
+    ("g-set", "set-full"),
+    ("g-counter", "counter"),
+    ("pn-counter", "counter"),
+    ("total-queue", "queue"),
+    ("mutex", "lock"),
+];
+
+/// Returns the description of the workload with this name, such as `register`. The name may be in any case, or one that other
+/// tools use, such as `lin-kv`.
 ///
 /// # Errors
 /// If there is none; the error lists the valid names.
 pub fn lookup(name: &str) -> Result<&'static WorkloadInfo, String> {
+    let name = history::typed::name(name);
+    let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, own)| own);
     WORKLOADS.iter().find(|entry| entry.name == name).ok_or_else(|| {
         let known: Vec<&str> = WORKLOADS.iter().map(|entry| entry.name).collect();
         format!("there is no such workload: use one of {}", known.join(", "))
@@ -103,6 +123,19 @@ impl WorkloadInfo {
         self.levels().into_iter().find(|level| *level == SINGLE_LEVEL || claims.contains(level))
     }
 
+    /// Returns the level of this workload with this name. The name may be in any case, or one that other tools use, such as `PL-3`.
+    ///
+    /// # Errors
+    /// If there is none; the error lists the levels.
+    pub fn level(&self, name: &str) -> Result<&'static str, String> {
+        let (levels, plain) = (self.levels(), history::typed::name(name));
+        let find = |name: &str| levels.iter().copied().find(|level| *level == name);
+        find(&plain).or_else(|| find(plain.parse::<checkers::Isolation>().ok()?.name())).ok_or_else(|| {
+            let levels = levels.join(", ");
+            format!("the workload {} cannot be checked against {name:?}: use one of {levels}", self.name)
+        })
+    }
+
     /// Creates the workload for a run. Its history is checked against the consistency level `expect`, with `None` against
     /// the strongest one. `rng` draws the calls.
     ///
@@ -110,14 +143,7 @@ impl WorkloadInfo {
     /// If the workload has no such level, or a setting does not apply to it.
     pub fn workload(&self, settings: &Settings, expect: Option<&str>, rng: Rng) -> Result<Workload, String> {
         let levels = self.levels();
-        let level = expect.unwrap_or(levels[0]);
-        if !levels.contains(&level) {
-            return Err(format!(
-                "the workload {} cannot be checked against {level:?}: use one of {}",
-                self.name,
-                levels.join(", ")
-            ));
-        }
+        let level = self.level(expect.unwrap_or(levels[0]))?;
         self.check_settings(settings)?;
         let (main, finale) = (self.make)(settings, rng);
         Ok(Workload {
@@ -221,5 +247,16 @@ mod tests {
         assert_eq!(level("append", &raft), Some("strict-serializable"));
         assert_eq!(level("append", &["linearizable"]), None);
         assert_eq!(level("bank", &[]), Some("all"));
+    }
+
+    #[test]
+    fn names_of_other_tools_are_accepted_in_any_case() {
+        for (alias, own) in ALIASES {
+            assert_eq!(lookup(&alias.to_uppercase().replace('-', "_")).unwrap().name, *own);
+        }
+        let append = lookup(":List-Append").unwrap();
+        assert_eq!(append.level("PL-3"), Ok("serializable"));
+        assert_eq!(append.level("Read Committed"), Ok("read-committed"));
+        assert!(lookup("register").unwrap().level("PL-3").is_err());
     }
 }

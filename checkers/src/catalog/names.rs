@@ -1,11 +1,6 @@
 //! Matches names as they are typed: `:PL-3`, `Strict_Serializable`, `cas-regster`.
 
-/// Returns the normal form of a name: lower case, without the colon of a keyword, with `-` between the words.
-pub(crate) fn normalize(name: &str) -> String {
-    let name = name.trim();
-    let same = |c: char| if c == '_' || c.is_whitespace() { '-' } else { c.to_ascii_lowercase() };
-    name.strip_prefix(':').unwrap_or(name).chars().map(same).collect()
-}
+pub(crate) use history::typed::name as normalize;
 
 /// Returns the known name that is closest to a misspelt one, as the end of a sentence: ` (did you mean "lock"?)`.
 /// Empty if none is close.
