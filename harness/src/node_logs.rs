@@ -15,6 +15,8 @@ const MAX_LINES: usize = 2_000;
 const MAX_BYTES: u64 = 64 << 10;
 /// The largest number of characters of a line that are shown.
 const MAX_CHARACTERS: usize = 400;
+/// The number of lines that are shown from before a moment.
+const LAST_LINES: usize = 3;
 
 /// A line of a node's log, for the report page.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,29 +45,60 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
     lines
 }
 
+/// Reads the log of a node once, and returns for each of the `moments` the last lines that it logged until then.
+pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> Vec<Vec<LogLine>> {
+    let mut last = vec![Vec::new(); moments.len()];
+    let Ok(file) = File::open(run.join(format!("nodes/{node}/node.log"))) else { return last };
+    for_each_line(BufReader::new(file), node, epoch_ns, &Timestamps::new(), |line| {
+        for (lines, _) in last.iter_mut().zip(moments).filter(|(_, moment)| line.time <= **moment) {
+            if lines.len() == LAST_LINES {
+                lines.remove(0);
+            }
+            lines.push(line.clone());
+        }
+    });
+    last
+}
+
 fn read_log(
-    mut file: impl BufRead,
+    file: impl BufRead,
     node: NodeId,
     epoch_ns: i64,
     period: &RangeInclusive<Time>,
     timestamps: &Timestamps,
 ) -> VecDeque<LogLine> {
-    let (mut lines, mut bytes, mut time) = (VecDeque::new(), Vec::new(), None);
+    let mut lines = VecDeque::new();
+    for_each_line(file, node, epoch_ns, timestamps, |line| {
+        if period.contains(&line.time) {
+            lines.push_back(line);
+            if lines.len() > MAX_LINES {
+                lines.pop_front();
+            }
+        }
+    });
+    lines
+}
+
+/// Calls `visit` with each line that was logged since the start of the run.
+fn for_each_line(
+    mut file: impl BufRead,
+    node: NodeId,
+    epoch_ns: i64,
+    timestamps: &Timestamps,
+    mut visit: impl FnMut(LogLine),
+) {
+    let (mut bytes, mut time) = (Vec::new(), None);
     loop {
         bytes.clear();
         match file.by_ref().take(MAX_BYTES).read_until(b'\n', &mut bytes) {
-            Ok(0) | Err(_) => return lines,
+            Ok(0) | Err(_) => return,
             Ok(_) => {}
         }
         let text = String::from_utf8_lossy(&bytes);
         let since = |ns: i64| u64::try_from(ns.saturating_sub(epoch_ns)).map(Time).ok();
         time = timestamps.find(&text).map_or(time, since);
-        if let Some(time) = time.filter(|time| period.contains(time)) {
-            let text = text.trim_end().chars().take(MAX_CHARACTERS).collect();
-            lines.push_back(LogLine { time, node, text });
-            if lines.len() > MAX_LINES {
-                lines.pop_front();
-            }
+        if let Some(time) = time {
+            visit(LogLine { time, node, text: text.trim_end().chars().take(MAX_CHARACTERS).collect() });
         }
     }
 }
@@ -156,6 +189,21 @@ mod tests {
         for line in ["ready", "2026-13-45 99:00:00 x", "at 12:49:01"] {
             assert_eq!(timestamps.find(line), None, "{line}");
         }
+    }
+
+    #[test]
+    fn the_last_lines_before_a_moment_are_found_however_many_follow() {
+        let run = tempfile::tempdir().unwrap();
+        let line = |second: usize| format!("2026-12-23T12:49:0{second}Z line {second}\n");
+        let log: String = (1..=5).chain([9; MAX_LINES + 1]).map(line).collect();
+        fs::create_dir_all(run.path().join("nodes/n2")).unwrap();
+        fs::write(run.path().join("nodes/n2/node.log"), log).unwrap();
+        let (epoch, moments) = (1_798_030_140_000_000_000, [0, 1, 6].map(Time::from_secs));
+        let seconds = |lines: &Vec<LogLine>| lines.iter().map(|line| line.time.0 / 1_000_000_000).collect();
+        let last: Vec<Vec<u64>> =
+            last_lines(run.path(), epoch, NodeId(2), &moments).iter().map(seconds).collect();
+        assert_eq!(last, [vec![], vec![1], vec![3, 4, 5]]);
+        assert_eq!(last_lines(run.path(), epoch, NodeId(1), &moments), [[], [], []]);
     }
 
     #[test]

@@ -194,6 +194,17 @@ mod tests {
     use history::text;
 
     #[test]
+    fn a_label_has_key_and_value_or_is_left_out() {
+        let others = "A:wx7[0,1]; A:rx7[2,3]; A:wx8[4,5]!";
+        let history =
+            history::text::parse(&format!("{others}; A:wx1[6,7]; B:wx2[8,9]; C:rx1[10,11]")).unwrap();
+        let svg =
+            crate::Checker::report(&crate::Linearizable::default(), &history).anomalies[0].svg(&history);
+        assert!(svg.contains(">write k0 7<") && svg.contains(">read k0 7<"), "{svg}");
+        assert!(svg.contains("></text></g>") && !svg.contains('…'), "the failed write has no room: {svg}");
+    }
+
+    #[test]
     fn a_stale_read_is_drawn_with_all_its_operations() {
         let history = text::parse("A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]; D:wx3[6,?]; E:wy1[7,8]").unwrap();
         let report = Linearizable::default().check(&history, &Budget::default());

@@ -3,7 +3,9 @@
 use crate::Anomaly;
 use crate::explanation::phrase;
 use crate::explanation::picture::{LETTER, LINE, begin, escaped, fitted, folded, write_lines};
-use history::{Call, Event, EventNumber, Fault, FaultKind, History, Injection, Op, ProcessId};
+use history::{
+    Call, Event, EventNumber, Fault, FaultKind, History, Injection, Op, Outcome, ProcessId, Reply,
+};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -16,9 +18,10 @@ const MAX_FAULTS: usize = 8;
 
 /// The largest number of letters in a line below the picture.
 const COLUMN: usize = 150;
-/// The width that is shared by the gaps between events, and the limits for one gap.
-const ROOM: usize = 1_000;
-const GAP: std::ops::RangeInclusive<usize> = 8..=44;
+/// The width up to which a picture grows for the labels of unrelated operations.
+const ROOM: usize = 1_100;
+/// The limits for the gap between two events, before it is widened for a label.
+const GAP: std::ops::RangeInclusive<usize> = 6..=14;
 const ROW: usize = 34;
 const LEFT: usize = 60;
 const TOP: usize = 64;
@@ -33,19 +36,26 @@ struct Axis {
 }
 
 impl Axis {
-    /// Places the events so that the labels of the operations in `wide` fit.
+    /// Places the events so that the labels of the operations in `wide` fit, and those of the other successful ones as far as there is
+    /// room.
     fn new(ops: &[Op<'_>], wide: &[(&Op<'_>, usize)]) -> Axis {
         let mut events: Vec<usize> =
             ops.iter().flat_map(|op| [Some(op.invoked), ended(op)]).flatten().collect();
         events.sort_unstable();
-        let gap = (ROOM / events.len().max(1)).clamp(*GAP.start(), *GAP.end());
+        let gap = (ROOM / 3 / events.len().max(1)).clamp(*GAP.start(), *GAP.end());
         let mut gaps = vec![gap; events.len() + 1];
-        for (op, letters) in wide {
+        let others =
+            ops.iter().filter(|op| op.outcome.is_ok() && wide.iter().all(|(of, _)| of.invoked != op.invoked));
+        let others = others.map(|op| (op, short(op).chars().count(), ROOM));
+        for (op, letters, room) in wide.iter().map(|(op, letters)| (*op, *letters, usize::MAX)).chain(others)
+        {
             let from = events.partition_point(|at| *at < op.invoked);
             let to =
                 ended(op).map_or(events.len(), |end| events.partition_point(|at| *at < end)).max(from + 1);
-            let lacks = (LETTER * letters + 12).saturating_sub(gaps[from..to].iter().sum());
-            gaps[from..to].iter_mut().for_each(|gap| *gap += lacks.div_ceil(to - from));
+            let lacks = (LETTER * letters + 4).saturating_sub(gaps[from..to].iter().sum());
+            if LEFT + gaps.iter().sum::<usize>() + lacks <= room {
+                gaps[from..to].iter_mut().for_each(|gap| *gap += lacks.div_ceil(to - from));
+            }
         }
         let mut x = LEFT + 8;
         let mut places = Vec::with_capacity(gaps.len());
@@ -71,8 +81,8 @@ impl Anomaly {
         processes.sort_unstable();
         processes.dedup();
         let named: Vec<&Op<'_>> = ops.iter().filter(|op| self.involves(op)).collect();
-        let words = |op: &Op<'_>| self.brief(op).chars().count() + 3;
-        let wide: Vec<(&Op<'_>, usize)> = named.iter().map(|op| (*op, words(op).min(40))).collect();
+        let words = |op: &Op<'_>| self.brief(op).chars().count() + "T10: ".len();
+        let wide: Vec<(&Op<'_>, usize)> = named.iter().map(|op| (*op, words(op).min(60))).collect();
         let axis = Axis::new(&ops, &wide);
 
         let mut below: Vec<String> = named.iter().enumerate().map(|(at, op)| listed(at, op)).collect();
@@ -103,11 +113,13 @@ impl Anomaly {
             let row = processes.binary_search(&op.process).unwrap_or(0);
             let number = named.iter().position(|other| other.invoked == op.invoked);
             let to = ended(op).map_or(width, |end| axis.x(end));
-            let brief = match number {
-                Some(number) => format!("{}: {}", numbered(number, op), self.brief(op)),
-                None => self.brief(op),
+            let labels = match number.map(|number| numbered(number, op)) {
+                Some(name) => {
+                    vec![format!("{name}: {}", self.brief(op)), format!("{name}: {}", short(op)), name]
+                }
+                None => vec![short(op)],
             };
-            draw(&mut svg, op, &brief, number.is_some(), TOP + ROW * row + 5, (axis.x(op.invoked), to));
+            draw(&mut svg, op, &labels, number.is_some(), TOP + ROW * row + 5, (axis.x(op.invoked), to));
         }
         write_lines(&mut svg, &below, 10, rows + 12 + 12);
         svg.push_str("</svg>\n");
@@ -206,7 +218,17 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     lines
 }
 
-fn draw(svg: &mut String, op: &Op<'_>, brief: &str, named: bool, y: usize, (from, to): (usize, usize)) {
+/// Returns the call with its key and value, and its result if it has one: `read k3 41`.
+fn short(op: &Op<'_>) -> String {
+    match (op.call, op.outcome) {
+        (Call::Txn { mops }, outcome) => phrase::list_mops(mops, outcome),
+        (call, Outcome::Ok(reply)) if *reply != Reply::Done => format!("{call} {reply}"),
+        (call, _) => call.to_string(),
+    }
+}
+
+/// Draws an operation with the first of the labels that fits. A part of a label would not identify it.
+fn draw(svg: &mut String, op: &Op<'_>, labels: &[String], named: bool, y: usize, (from, to): (usize, usize)) {
     let (fill, stroke) = match (named, op.outcome.is_fail()) {
         (true, _) => ("#ffd9d9", "#c00"),
         (false, true) => ("#f4f4f4", "#bbb"),
@@ -214,6 +236,7 @@ fn draw(svg: &mut String, op: &Op<'_>, brief: &str, named: bool, y: usize, (from
     };
     let dashes = if ended(op).is_none() { " stroke-dasharray=\"4 3\"" } else { "" };
     let width = to.saturating_sub(from);
+    let label = labels.iter().find(|label| LETTER * label.chars().count() + 4 <= width);
     let _ = writeln!(
         svg,
         "<g data-event=\"{}\"><title>{}</title><rect x=\"{from}\" y=\"{y}\" width=\"{width}\" height=\"{}\" rx=\"3\" fill=\"{fill}\" \
@@ -223,7 +246,7 @@ fn draw(svg: &mut String, op: &Op<'_>, brief: &str, named: bool, y: usize, (from
         ROW - 10,
         from + 4,
         y + 16,
-        escaped(&fitted(brief, width.saturating_sub(4) / LETTER))
+        escaped(label.map_or("", String::as_str))
     );
 }
 

@@ -87,7 +87,8 @@ pub fn draw(anomaly: &Anomaly, ops: &[Op<'_>], history: &History) -> String {
     let below = TOP + ROW * leases.len() + LINE;
     let (width, height) = (LEFT + LENGTH + 60.0, below + LINE * leases.len());
     let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" font-family=\"sans-serif\" \
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" \
+         font-family=\"sans-serif\" \
          font-size=\"11\"><g><text x=\"10\" y=\"16\" fill=\"#555\">Leases of the lock {}, to scale. Solid: the client could rely \
          on the lock. Pale: it was requested, or the lease ended later for the lock service. Red: in the anomaly.</text>\n",
         escaped(&key.to_string())

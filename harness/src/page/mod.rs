@@ -6,6 +6,7 @@
 
 mod columns;
 mod leases;
+mod node_states;
 
 use crate::analyze::{Analysis, AnomalyEvent};
 use crate::clocks;
@@ -20,8 +21,9 @@ use columns::{Columns, Window};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use history::{Event, EventNumber, History, NodeId, Op, Time};
+use node_states::{Involved, NodeState};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -127,7 +129,7 @@ impl ReportPage {
             "logs": self.logs(history, window, &analysis.reports),
             "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
             "reports": reports.collect::<Vec<_>>(),
-            "anomalies": anomalies(analysis, history, window, columns, self.retry),
+            "anomalies": anomalies(self, analysis, history, window, columns),
             "timeless": window.is_timeless,
             "more": found.saturating_sub(MAX_ANOMALIES),
         })
@@ -168,6 +170,22 @@ impl ReportPage {
         let lines = node_logs::read(run, epoch, &period).into_iter();
         lines.map(|LogLine { time, node, text }| (seconds(time), node.0, text)).collect()
     }
+
+    /// Returns for each anomaly the states of the nodes that took part in it.
+    fn node_states(&self, involved: &[Option<Involved>], faults: &[FaultAttempt]) -> Vec<Vec<NodeState>> {
+        let ends: Vec<Time> = involved.iter().map(|of| of.as_ref().map_or(Time::ZERO, |of| of.to)).collect();
+        let mut logs = BTreeMap::new();
+        if let (Some(run), Some(epoch)) = (&self.run, self.observations.epoch_ns) {
+            for node in involved.iter().flatten().flat_map(|of| &of.nodes) {
+                logs.entry(*node).or_insert_with(|| node_logs::last_lines(run, epoch, *node, &ends));
+            }
+        }
+        let states = |(place, of): (usize, &Option<Involved>)| {
+            let log = |node| logs.get(&node).map(|lines| lines[place].clone()).unwrap_or_default();
+            Some(of.as_ref()?.states(&self.observations, self.leader_name, faults, log))
+        };
+        involved.iter().enumerate().map(states).map(Option::unwrap_or_default).collect()
+    }
 }
 
 fn seconds(time: Time) -> f64 {
@@ -188,17 +206,23 @@ fn fault(attempt: &FaultAttempt) -> Value {
 
 /// Returns the anomalies, those of the worst reports first.
 fn anomalies(
+    page: &ReportPage,
     analysis: &Analysis,
     history: &History,
     window: &Window,
     columns: &Columns,
-    retry: bool,
 ) -> Vec<Value> {
     let invalid = analysis.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     let all = invalid.flat_map(|report| report.anomalies.iter().map(|anomaly| (&report.checker, anomaly)));
+    let all = all.take(MAX_ANOMALIES);
+    let involved = all.clone().map(|(_, anomaly)| {
+        Involved::of(anomaly, &columns.ops_of(anomaly, history, window), history, &page.observations)
+    });
+    let involved: Vec<Option<Involved>> = involved.collect();
+    let states = page.node_states(&involved, &analysis.faults);
     let one = |(place, (checker, anomaly)): (usize, (&String, &Anomaly))| {
         let ops = columns.ops_of(anomaly, history, window);
-        let events = rows(analysis, history, anomaly, &ops, retry);
+        let events = rows(analysis, history, anomaly, &ops, page.retry);
         // Without its operations, a picture would show only others.
         let drawn = place < MAX_PICTURES && !ops.is_empty();
         let leases =
@@ -214,10 +238,12 @@ fn anomalies(
             "events": events.into_iter().take(MAX_EVENTS).collect::<Vec<_>>(),
             "ops": columns.indexes_of(anomaly),
             "at": at.map(|entry| seconds(entry.time)),
+            "period": involved[place].as_ref().map(|of| [of.from.to_string(), of.to.to_string()]),
+            "nodes": states[place],
             "svg": if drawn { leases + &anomaly.svg_without_explanation(history) } else { String::new() },
         })
     };
-    all.take(MAX_ANOMALIES).enumerate().map(one).collect()
+    all.enumerate().map(one).collect()
 }
 
 /// Returns a row for each operation of the anomaly, with its result, and for each other event: number, time, client and node,
@@ -321,6 +347,16 @@ mod tests {
             Observations { leaders: vec![(Time::ZERO, vec![NodeId(4)])], ..Observations::default() };
         let page = ReportPage { observations, ..ReportPage::default() };
         assert_eq!(unpacked(&render(&page, "A:wx1[0,1]")).0["nodes"], json!([1, 4]));
+    }
+
+    #[test]
+    fn the_nodes_of_an_anomaly_are_those_of_its_operations_and_the_leaders() {
+        let leaders = vec![(Time::ZERO, vec![NodeId(4)]), (Time::from_secs(9), vec![NodeId(5)])];
+        let observations = Observations { leaders, ..Observations::default() };
+        let page = ReportPage { observations, leader_name: "primary", ..ReportPage::default() };
+        let (meta, _) = unpacked(&render(&page, "A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]"));
+        let state = |node, role| json!({"node": node, "role": [role], "term": "", "faults": [], "log": []});
+        assert_eq!(meta["anomalies"][0]["nodes"], json!([state(1, "not primary"), state(4, "primary")]));
     }
 
     #[test]

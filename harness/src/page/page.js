@@ -6,9 +6,11 @@ const NONE = 0xffffffff;
 const STATUS = ["ok", "fail", "unknown"];
 const COLUMNS = ["wait", "took", "process", "event", "completion", "key", "flags"];
 const LIGHT = { paper: "#ffffff", ink: "#1b1f24", soft: "#59636e", line: "#d7dce1", faint: "#e6e9ec", ok: "#4477aa", fail: "#a8adb3",
-  unknown: "#c98a00", marked: "#cc3311", fault: "#f3d9b1", edge: "#a0651a", leader: "#7a4fb5", down: "#c9ced4", message: "#2b8a66" };
+  unknown: "#c98a00", marked: "#cc3311", fault: "#f3d9b1", edge: "#a0651a", leader: "#7a4fb5", leading: "#d5c2f0",
+  down: "#c9ced4", message: "#2b8a66" };
 const DARK = { paper: "#14171a", ink: "#e6e9ec", soft: "#a2abb5", line: "#343a41", faint: "#2a2f35", ok: "#6ea3d8", fail: "#6d757d",
-  unknown: "#e5b13a", marked: "#ff7a66", fault: "#5a3f1c", edge: "#e0a95c", leader: "#b794e8", down: "#4a525a", message: "#5cc79c" };
+  unknown: "#e5b13a", marked: "#ff7a66", fault: "#5a3f1c", edge: "#e0a95c", leader: "#b794e8", leading: "#553a80",
+  down: "#4a525a", message: "#5cc79c" };
 
 const dark = matchMedia("(prefers-color-scheme: dark)");
 const $ = (id) => document.getElementById(id);
@@ -331,16 +333,16 @@ function drawFaults(track) {
     pen.setLineDash(fault.result === "doubtful" ? [3, 3] : []);
     pen.strokeRect(from + 0.5, track.top + 1.5, to - from - 1, track.height - 3);
     pen.setLineDash([]);
-    label(fault.fault, from, to, track.top + track.height / 2);
+    label([fault.fault, `${fault.kind} ${fault.nodes.map((node) => `n${node}`).join(" ")}`], from, to, track.top + track.height / 2);
   }
 }
 
-/** Writes as much of the text as fits between two places. */
-function label(text, from, to, middle) {
-  const left = Math.max(from, LEFT) + 4, letters = Math.floor((Math.min(to, width) - left - 2) / 6.2);
-  if (letters < Math.min(text.length, 8)) return;
-  pen.fillStyle = colours.ink;
-  pen.fillText(text.length > letters ? text.slice(0, letters - 1) + "…" : text, left, middle);
+/** Writes the first of the texts that fits between two places, or none: a part of a word or number would mislead. */
+function label(texts, from, to, middle, colour = colours.ink) {
+  const left = Math.max(from, LEFT) + 4, room = Math.min(to, width) - left - 3;
+  const text = room > 20 && texts.find((text) => pen.measureText(text).width <= room);
+  pen.fillStyle = colour;
+  if (text) pen.fillText(text, left, middle);
 }
 
 function drawClocks(track) {
@@ -357,35 +359,32 @@ function drawClocks(track) {
   scale(track, `± ${duration(Math.round(most * 1e6))}`, track.top + 6);
 }
 
-/** The height of a node's row: its term above what it does. */
-const NODE_ROW = 28;
-const heightOfNode = (track, node) => track.top + 18 + NODE_ROW * meta.nodes.indexOf(node);
+/** The height of a node's row, which has its name, its terms and its bars. */
+const NODE_ROW = 24;
+const heightOfNode = (track, node) => track.top + 2 + NODE_ROW * (meta.nodes.indexOf(node) + 0.5);
 
 function drawNodes(track) {
-  for (const node of meta.nodes) {
-    const middle = heightOfNode(track, node);
-    pen.fillStyle = colours.line;
-    pen.fillRect(LEFT, middle, width - LEFT, 1);
-  }
+  pen.fillStyle = colours.faint;
+  for (const node of meta.nodes) pen.fillRect(LEFT, heightOfNode(track, node) + NODE_ROW / 2, width - LEFT, 1);
+  pen.fillStyle = colours.leading;
   meta.leaders.forEach(([time, nodes], place) => {
     const until = meta.leaders[place + 1]?.[0] ?? meta.end;
-    for (const node of nodes) {
-      pen.fillStyle = colours.leader;
-      pen.fillRect(x(time), heightOfNode(track, node) - 3, Math.max(1, x(until) - x(time)), 7);
-    }
+    for (const node of nodes) pen.fillRect(x(time), heightOfNode(track, node) - 8, Math.max(1, x(until) - x(time)), 16);
   });
   for (const node of meta.nodes) {
-    const terms = meta.terms.filter((change) => change[1] === node);
+    const terms = meta.terms.filter((change) => change[1] === node), middle = heightOfNode(track, node);
     terms.forEach(([time, , term], place) => {
-      label(`term ${term}`, x(time), x(terms[place + 1]?.[0] ?? meta.end), heightOfNode(track, node) - 12);
+      pen.fillStyle = colours.soft;
+      pen.fillRect(x(time), middle - 8, 1, 16);
+      label([`term ${term}`], x(time), x(terms[place + 1]?.[0] ?? meta.end), middle);
     });
   }
   for (const fault of meta.faults.filter(({ kind, result }) => ["kill", "crash", "pause"].includes(kind) && result !== "skipped")) {
     for (const node of fault.nodes.filter((node) => meta.nodes.includes(node))) {
       const from = x(fault.from), to = x(fault.to ?? meta.end), middle = heightOfNode(track, node);
       pen.fillStyle = colours.down;
-      pen.fillRect(from, middle - 7, Math.max(2, to - from), 15);
-      label(fault.kind === "pause" ? "paused" : "down", from, to, middle + 1);
+      pen.fillRect(from, middle - 8, Math.max(2, to - from), 16);
+      label([fault.kind === "pause" ? "paused" : "down"], from, to, middle);
     }
   }
   pen.fillStyle = colours.marked;
@@ -393,7 +392,7 @@ function drawNodes(track) {
   const first = logsFrom(view.from), last = logsFrom(view.to);
   pen.fillStyle = colours.ink;
   if (last - first < 3000) for (const [time, node] of meta.logs.slice(first, last)) {
-    if (meta.nodes.includes(node)) pen.fillRect(x(time), heightOfNode(track, node) + 5, 1, 4);
+    if (meta.nodes.includes(node)) pen.fillRect(x(time), heightOfNode(track, node) + 8, 1, 4);
   }
   if ($("arrows")?.getAttribute("aria-pressed") === "true") drawMessages(track);
 }
@@ -484,10 +483,9 @@ function bars(list, top, height, colour, hollow = false) {
   }
   flush();
   for (const [op, left, right] of drawn) {
-    const [, , call, result] = parts(op), letters = Math.floor((Math.min(right, width) - Math.max(left, LEFT) - 8) / 6.2);
-    const text = `${call} → ${result}`;
-    pen.fillStyle = hollow || colour === colours.faint || colour === colours.fail ? colours.ink : colours.paper;
-    if (letters > 3) pen.fillText(text.length > letters ? text.slice(0, letters - 1) + "…" : text, Math.max(left, LEFT) + 4, top + height / 2 + 0.5);
+    const [, , call, result] = parts(op), short = result.startsWith("ok ") ? call + result.slice(2) : call;
+    const ink = hollow || colour === colours.faint || colour === colours.fail ? colours.ink : colours.paper;
+    label([`${call} → ${result}`, short], left, right, top + height / 2 + 0.5, ink);
   }
 }
 
@@ -535,7 +533,7 @@ function pointAt(event) {
     text = found.map((fault) => `${fault.fault}\n${fault.result}: ${fault.evidence}`).join("\n\n");
   }
   if (track?.rows) {
-    const node = meta.nodes[Math.floor((top - track.top - 4) / NODE_ROW)], near = 4 * (view.to - view.from) / width;
+    const node = meta.nodes[Math.floor((top - track.top - 2) / NODE_ROW)], near = 4 * (view.to - view.from) / width;
     const lines = meta.logs.slice(logsFrom(time - near), logsFrom(time + near)).filter((line) => line[1] === node);
     text = lines.slice(0, 8).map((line) => line[2]).join("\n");
   }
@@ -634,6 +632,19 @@ function header() {
     meta.notes.map((note) => make("p", {}, note)));
 }
 
+/** Returns the table of what the nodes of an anomaly were doing. Columns without content are left out. */
+function nodeStates({ nodes, period }) {
+  const columns = Object.entries({ role: "role", term: "term", faults: "active faults", log: "last log lines" })
+    .filter(([field]) => nodes.some((state) => state[field].length) || (field === "faults" && meta.faults.length));
+  if (!nodes.length || !columns.length) return "";
+  const cell = (state, field) => make("td", { class: field },
+    (field === "faults" && !state.faults.length ? ["none"] : [state[field]].flat()).map((text) => make("div", {}, text)));
+  const when = period[0] === period[1] ? `at ${period[0]}` : `from ${period[0]} to ${period[1]}`;
+  return make("div", { id: "nodes" }, make("h3", {}, `The nodes involved, ${when}`), make("div", { class: "scroll" }, make("table", {},
+    make("tr", {}, make("th", {}, "node"), columns.map(([, name]) => make("th", {}, name))),
+    nodes.map((state) => make("tr", {}, make("td", {}, `n${state.node}`), columns.map(([field]) => cell(state, field)))))));
+}
+
 function anomalies() {
   const place = make("section", { id: "anomaly", "aria-live": "polite" });
   // Anomalies of one kind share a button.
@@ -646,11 +657,11 @@ function anomalies() {
       meta.timeless ? null : make("td", { class: "number" }, time), make("td", {}, client), make("td", {}, what), make("td", {}, result)];
     const events = anomaly.events.map((row) => make("tr", { "data-event": row[0], tabindex: 0, onclick: () => select(byEvent(row[0])),
       onkeydown: (press) => press.key === "Enter" && select(byEvent(row[0])) }, cells(row)));
-    const picture = make("div", { class: "picture" });
+    const picture = make("div", { class: "picture", title: "Click beside the operations to switch between the full size and that of the window" });
     picture.innerHTML = anomaly.svg; // Drawn by Tribunal, with all text escaped.
     picture.addEventListener("click", (event) => {
       const shape = event.target.closest("[data-event]");
-      if (shape) select(byEvent(+shape.dataset.event));
+      if (shape) select(byEvent(+shape.dataset.event)); else picture.classList.toggle("enlarged");
     });
     place.replaceChildren(
       make("h2", {}, anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : ""), make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
@@ -661,7 +672,7 @@ function anomalies() {
       events.length ? make("div", { class: "scroll" }, make("table", { class: "events" },
         make("tr", {}, ["event", meta.timeless ? null : "time", "client", "operation", "result"].filter(Boolean).map((name) =>
           make("th", { class: ["event", "time"].includes(name) && "number" }, name))), events)) : "",
-      anomaly.more ? make("p", { class: "soft" }, `and ${anomaly.more.toLocaleString("en")} more`) : "");
+      anomaly.more ? make("p", { class: "soft" }, `and ${anomaly.more.toLocaleString("en")} more`) : "", nodeStates(anomaly));
     for (const tab of document.querySelectorAll("[role=tab]")) tab.setAttribute("aria-selected", tab.dataset.kind === anomaly.name);
     toAnomaly();
   };
@@ -693,7 +704,7 @@ function timeline() {
   const sample = (style, text) => make("span", {}, make("i", { style }), text);
   return make("section", {}, make("h2", {}, "Time line"),
     make("p", { class: "soft legend" }, sample("background: #4477aa", "ok"), sample("background: #a8adb3; height: 5px", "fail"),
-      sample("border-color: #c98a00", "unknown"), sample("border: 2px solid #cc3311", "in the anomaly"), meta.leaders.length ? sample("background: #7a4fb5; height: 7px", meta.leader) : null),
+      sample("border-color: #c98a00", "unknown"), sample("border: 2px solid #cc3311", "in the anomaly"), meta.leaders.length ? sample("background: var(--leading)", meta.leader) : null),
     make("div", { class: "row" }, field, make("button", { onclick: () => next(-1) }, "↑"), make("button", { onclick: () => next(1) }, "↓"), make("span", { id: "found", class: "soft" }),
       make("button", { onclick: () => zoom(0.5) }, "zoom in"), make("button", { onclick: () => zoom(2) }, "zoom out"), make("button", { onclick: () => show(meta.begin, meta.end) }, "all"),
       meta.anomalies.length ? make("button", { onclick: toAnomaly }, "anomaly") : null, meta.messages ? arrows : null,

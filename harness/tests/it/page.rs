@@ -102,6 +102,27 @@ fn the_page_opens_at_the_anomaly_and_finds_operations() {
 
 #[test]
 #[ignore = "real: needs Chromium"]
+fn the_page_fits_its_window_cuts_no_label_and_shows_the_nodes() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    stale_read::record(store.path());
+    let script = "
+        const texts = [...document.querySelectorAll('.picture text')].map(text => text.textContent);
+        document.querySelector('canvas').getContext('2d').fillText = text => texts.push(text);
+        for (const span of [0.05, 0.2, 1, 5]) { report.show(report.view.from, report.view.from + span); report.timed(); }
+        const picture = document.querySelector('.picture'), all = (query) => [...document.querySelectorAll(query)].map(cell => cell.textContent);
+        return { cut: texts.filter(text => text.includes('…')), labelled: texts.some(text => /^write k\\d+ \\d+/.test(text)),
+                 scaled: picture.firstElementChild.width.baseVal.value > picture.clientWidth, fits: picture.scrollWidth <= picture.clientWidth,
+                 columns: all('#nodes th'), led: all('#nodes .role').some(role => role.startsWith('leader')) };";
+    let found = opened(&store.path().join("latest/report.html"), script);
+    let columns = ["node", "role", "term", "active faults"];
+    assert_eq!(
+        found,
+        json!({"cut": [], "labelled": true, "scaled": true, "fits": true, "columns": columns, "led": true})
+    );
+}
+
+#[test]
+#[ignore = "real: needs Chromium"]
 fn the_clocks_of_a_long_run_are_drawn() {
     let store = TempDir::new().expect("there is a temporary directory");
     let args = ["test", "raft", "--on", "sim", "--seed", "1", "--time-limit", "3s"];
