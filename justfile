@@ -40,6 +40,17 @@ lint:
     cargo deny check --hide-inclusion-graph bans licenses sources
     actionlint
     scripts/lint-scripts
+    just book
+
+# Build the manual into target/book, and check the links of its pages and of all Markdown files
+book:
+    mdbook build docs
+    git ls-files '*.md' | xargs lychee --offline --include-fragments --no-progress
+    lychee --offline --include-fragments --no-progress --exclude-path 404.html target/book
+
+# Make the pictures of the README and the manual anew
+pictures:
+    scripts/pictures
 
 # Run all that CI runs, as root; this installs packages
 ci:
@@ -52,3 +63,7 @@ package *args:
 # Run `tribunal bench` with the profile that users install: checkers, protocols or clients
 bench *args="checkers":
     cargo run --profile dist -- bench "$@"
+
+# Measure the figures of the manual in one go, as root on an idle machine
+figures:
+    scripts/benchmarks

@@ -365,18 +365,3 @@ fn a_failed_write_of_the_result_is_an_error() {
     let ended = ProgramResult::of(output.unwrap());
     assert!(ended.code == Some(255) && ended.err.contains("standard output"), "{}", ended.transcript());
 }
-
-/// The operations of a seed change with the generators, and the example with them.
-#[test]
-fn the_example_of_the_readme_is_what_the_program_prints() {
-    let readme = include_str!("../../../README.md");
-    let (_, example) = readme.split_once("$ tribunal ").expect("it has an example");
-    let (example, _) = example.split_once("```").expect("the example ends");
-    let (command, output) = example.split_once('\n').expect("the example has output");
-    let store = TempDir::new().expect("there is a temporary directory");
-    let ended = run(&command.split(' ').collect::<Vec<_>>(), store.path());
-    assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    for part in output.split("…\n") {
-        assert!(ended.out.contains(part), "{part}\nis not in\n{}", ended.transcript());
-    }
-}

@@ -19,7 +19,7 @@ the code: `just renew-outputs`.
 const MATRIX: &str = "# Workloads
 
 The consistency model that each workload checks by default: the strongest one that the protocol documents. `--expect MODEL` selects
-another one. *yes*: the workload has a single guarantee. –: the protocol does not support the operations of the workload.
+another one. *yes*: the workload has a single [model](models.md). –: the protocol does not support the operations of the workload.
 This page is generated from the code: `just renew-outputs`.
 
 ";

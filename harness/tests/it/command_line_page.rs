@@ -1,0 +1,71 @@
+//! The reference of the command line in the manual matches the options of the program.
+
+use clap::{Arg, Command, CommandFactory};
+use regex::Regex;
+use std::fmt::Write;
+
+const HEAD: &str = "# Command line
+
+This page is generated from the program, whose `--help` prints the same: `just renew-outputs`.
+
+";
+
+/// Returns help text as one line of Markdown, in which pages of the manual are links.
+fn markdown(help: &str) -> String {
+    let escaped = |(place, part): (usize, &str)| match place % 2 {
+        0 => part.replace('<', "\\<").replace('*', "\\*").replace('~', "\\~"),
+        _ => part.to_owned(),
+    };
+    let line = help.split_whitespace().collect::<Vec<_>>().join(" ");
+    let line = line.split('`').enumerate().map(escaped).collect::<Vec<_>>().join("`");
+    let page = Regex::new(r"docs/([a-z/-]+\.md)").expect("it is valid");
+    page.replace_all(&line, "[$1](../$1)").into_owned()
+}
+
+fn option(arg: &Arg) -> String {
+    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    let short = arg.get_short().map(|letter| format!("`-{letter}`, ")).unwrap_or_default();
+    let mut text = format!("* {short}`{arg}`: {}", markdown(&help));
+    if let Some(variable) = arg.get_env() {
+        let _ = write!(text, " [env: `{}`]", variable.display());
+    }
+    if arg.get_action().takes_values() {
+        for default in arg.get_default_values() {
+            let _ = write!(text, " [default: `{}`]", default.display());
+        }
+        for value in arg.get_possible_values().iter().filter(|value| !value.is_hide_set()) {
+            let help = value.get_help().map(|help| format!(": {}", markdown(&help.to_string())));
+            let _ = write!(text, "\n  * `{}`{}", value.get_name(), help.unwrap_or_default());
+        }
+    }
+    text + "\n"
+}
+
+fn section(command: &Command) -> String {
+    let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
+    let usage = command.clone().render_usage().to_string().replacen("Usage: ", "", 1);
+    let mut text = format!(
+        "\n## {}\n\n{}\n\n```text\n{usage}\n```\n\n",
+        command.get_name(),
+        markdown(&about.unwrap_or_default())
+    );
+    text.extend(
+        command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help").map(option),
+    );
+    if let Some(after) = command.get_after_long_help().or(command.get_after_help()) {
+        let _ = write!(text, "\n```text\n{}\n```\n", after.to_string().trim_end());
+    }
+    text
+}
+
+#[test]
+fn the_golden_page_has_every_option() {
+    let mut program = tribunal::args::Args::command().disable_help_subcommand(true);
+    program.build();
+    let commands = || program.get_subcommands().filter(|command| !command.is_hide_set());
+    let links: Vec<String> = commands().map(|command| format!("[{0}](#{0})", command.get_name())).collect();
+    let sections: String = commands().map(section).collect();
+    let exit_codes = "[Exit codes](verdicts.md#exit-codes): 0 valid, 1 invalid, 2 unknown, 254 usage error, 255 harness error.";
+    let page = format!("{HEAD}{}\n\n{exit_codes}\n{sections}", links.join(" · "));
+    crate::golden::compare("../../docs/reference/command-line.md", &page);
+}

@@ -1,0 +1,95 @@
+//! The commands of the README and of the tutorial print what these pages show.
+//!
+//! In a block `console`, each line that begins with `$ ` is run, and the lines after it must be in its output, with any text in place of
+//! `…`. A command without such lines must succeed. A block that has a path after its language is written to that file.
+
+use crate::test_program::ProgramResult;
+use regex::Regex;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// Returns whether `output` contains the lines that a page shows.
+fn is_shown(shown: &str, output: &str) -> bool {
+    let line = |line: &str| match line {
+        "…" => "(?:.*\n)*".to_owned(),
+        _ => regex::escape(line).replace('…', ".*") + "\n",
+    };
+    let pattern: String = shown.lines().map(line).collect();
+    Regex::new(&format!("(?m)^{pattern}")).expect("it is escaped").is_match(output)
+}
+
+fn run_in_shell(line: &str, directory: &Path) -> ProgramResult {
+    let programs = Path::new(env!("CARGO_BIN_EXE_tribunal")).parent().expect("it is in a folder");
+    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("exec 2>&1; {}", line.replace("cargo run --", "tribunal"))]);
+    shell.current_dir(directory).env_clear().env("PATH", path);
+    ProgramResult::of(shell.output().expect("there is a shell"))
+}
+
+/// Follows pages, given by their paths in the repository, in one empty directory, and returns it.
+fn follow(pages: &[&str]) -> TempDir {
+    let directory = TempDir::new().expect("there is a temporary directory");
+    for page in pages {
+        let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(page));
+        let text = text.expect("the page exists");
+        assert!(text.contains("```console\n$ "), "{page} has no commands");
+        for block in text.split("```").skip(1).step_by(2) {
+            let (kind, body) = block.split_once('\n').expect("a block has lines");
+            if let Some((_, file)) = kind.split_once(' ') {
+                let file = directory.path().join(file);
+                fs::create_dir_all(file.parent().expect("it is in a folder")).expect("the directory is ours");
+                fs::write(file, body).expect("the directory is ours");
+            } else if kind == "console" {
+                for command in format!("\n{body}").split("\n$ ").skip(1) {
+                    let (line, shown) = command.split_once('\n').unwrap_or((command, ""));
+                    let ended = run_in_shell(line, directory.path());
+                    let is_right =
+                        if shown.is_empty() { ended.code == Some(0) } else { is_shown(shown, &ended.out) };
+                    assert!(is_right, "{page} shows\n$ {command}\nbut it ended with {}", ended.transcript());
+                }
+            }
+        }
+    }
+    directory
+}
+
+#[test]
+fn output_must_have_the_shown_lines_in_their_order() {
+    let output = "seed 1\nlost element 7\n\nINVALID\nreport: a.html\n";
+    for shown in ["…\nlost element …\n…\nINVALID\n", "seed 1\n…\nlost element 7\n", "…element…\n"]
+    {
+        assert!(is_shown(shown, output), "{shown}");
+    }
+    for shown in
+        ["…\nVALID\n", "INVALID\n…\nseed 1\n", "seed 1\nINVALID\n", "lost element\n", "stale …\n…\nINVALID"]
+    {
+        assert!(!is_shown(shown, output), "{shown}");
+    }
+}
+
+/// The operations of a seed change with the generators. Then the pages need the new output, and `just pictures`.
+#[test]
+fn the_readme_shows_what_the_program_prints() {
+    let directory = follow(&["README.md"]);
+    systems::Definition::read(&directory.path().join("kv.toml")).expect("its definition is valid");
+}
+
+#[test]
+fn the_first_chapters_show_what_the_program_prints() {
+    follow(&["docs/tutorial/first-verdict.md", "docs/tutorial/bug.md"]);
+}
+
+#[test]
+#[ignore = "real: needs time for shrinking"]
+fn the_chapter_on_shrinking_shows_what_the_program_prints() {
+    follow(&["docs/tutorial/shrink.md"]);
+}
+
+#[test]
+#[ignore = "real: needs python3"]
+fn the_bug_of_the_tutorial_is_found_shrunk_reported_and_mended() {
+    follow(&["docs/tutorial/own-system.md", "docs/tutorial/rules.md", "docs/tutorial/ci.md"]);
+}
