@@ -3,13 +3,11 @@
 use crate::protocol::SourceFaults;
 use linux::net::{FrameCounts, Impairment, InputFilter, Namespace, explain, is_privileged};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, UdpSocket};
+use std::net::IpAddr;
 
 /// The name of the nftables table. It belongs to this process: when that ends, for whatever reason, the kernel
 /// removes the table, and every packet comes in again.
 const TABLE: &str = "tribunal";
-/// A port to which no program is expected to listen (RFC 863).
-const DISCARD: u16 = 9;
 
 /// The faults of the packets that this machine receives, by their source address: packets can be dropped, delayed, lost or
 /// changed. No nftables table is created before the first fault.
@@ -90,20 +88,6 @@ impl PacketFaults {
         }
         Ok(self.filter.as_mut().expect("it was opened just now"))
     }
-}
-
-/// Sends an empty datagram from the address `from` to each of the addresses in `at`, so that a fault on an idle link has an
-/// effect that can be observed.
-///
-/// # Errors
-/// If one cannot be sent.
-pub fn send_probes(from: IpAddr, at: &[IpAddr]) -> Result<(), String> {
-    let socket = UdpSocket::bind((from, 0)).map_err(|why| format!("cannot send from {from}: {why}"))?;
-    for address in at {
-        let sent = socket.send_to(&[], (*address, DISCARD));
-        sent.map_err(|why| format!("cannot send from {from} to {address}: {why}"))?;
-    }
-    Ok(())
 }
 
 /// Checks whether packets can be dropped on this machine, with a datagram that this process sends to itself.

@@ -56,16 +56,14 @@ pub enum Request {
         /// The random seed, which determines which packets random faults affect.
         seed: u64,
     },
-    /// Send a packet from one of this machine's addresses to each of the other nodes, so that a fault on an idle link
-    /// affects a packet, which is then counted.
+    /// Check that packets from this machine to the other nodes have the source address by which link faults select them.
     #[serde(rename = "knock")]
     SendProbes {
-        /// The address of this machine from which to send.
+        /// The address of this machine that they must have.
         from: IpAddr,
         /// The addresses of the other nodes.
         at: Vec<IpAddr>,
-        /// The port at which the other nodes accept connections of nodes. If it is given, the agent also checks that
-        /// this node's connections leave from `from`.
+        /// The port at which the other nodes accept connections of nodes. Without it, nothing is checked.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         port: Option<u16>,
     },
@@ -194,7 +192,7 @@ pub struct ProcessExit {
 pub enum Answer {
     /// The request was executed and has no other result.
     Done,
-    /// The packets of [`Request::SendProbes`] were sent, but the node's connections have another source address, or may
+    /// The node's connections have another source address than that of [`Request::SendProbes`], or may
     /// have one, and then faults of packets do not affect them. Contains the explanation.
     #[serde(rename = "strays")]
     WrongSource(String),

@@ -4,7 +4,7 @@ use crate::clock::ProcessClocks;
 use crate::data::DataDirectory;
 use crate::disk::{self, Disk};
 use crate::node::Node;
-use crate::packet_faults::{self, PacketFaults};
+use crate::packet_faults::PacketFaults;
 use crate::protocol::{Answer, ProcessExit, ProcessState, Request};
 use crate::resource_limit::{self, ResourceLimit};
 use crate::{earlier_runs, probe, source_addresses};
@@ -71,7 +71,6 @@ impl RequestHandler {
             Request::Status => Ok(Answer::Process(self.node.status())),
             Request::Paths { conditions, seed } => self.packets.set(&conditions, seed).map(|()| Answer::Done),
             Request::SendProbes { from, at, port } => {
-                packet_faults::send_probes(from, &at)?;
                 let node_runs = self.node.status().state == ProcessState::Runs;
                 let right =
                     port.map_or(Ok(()), |port| source_addresses::check_source(from, &at, port, node_runs));

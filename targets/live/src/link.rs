@@ -15,20 +15,6 @@ pub struct LinkCondition {
     pub impairment: LinkFault,
 }
 
-/// How many probe packets show an impairment that affects only some packets, even if the nodes send nothing: a loss of 10 %
-/// remains invisible in one case of a thousand.
-const PROBES: usize = 64;
-
-impl LinkCondition {
-    /// Returns how many probe packets to send on a link in this condition, if `links` links have been changed together: one, or
-    /// more if the fault affects only some packets.
-    pub fn probes(self, links: usize) -> usize {
-        let LinkFault { delay_ms, bytes_per_second, hold, .. } = self.impairment;
-        let affects_all = self.cut || hold || delay_ms > 0 || bytes_per_second > 0;
-        if affects_all || self.impairment == LinkFault::default() { 1 } else { PROBES.div_ceil(links.max(1)) }
-    }
-}
-
 /// How many messages a link has carried, dropped and impaired so far, as evidence of its faults. Platforms that cannot
 /// distinguish messages count packets, or chunks of a stream.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -165,18 +151,5 @@ impl std::ops::Add for LinkCounts {
             held: self.held + other.held,
             undelivered: self.undelivered + other.undelivered,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rare_effects_need_more_probe_packets() {
-        let probes = |impairment, links| LinkCondition { cut: false, impairment }.probes(links);
-        let loss = LinkFault { loss: 100, ..LinkFault::default() };
-        assert_eq!((probes(loss, 1), probes(loss, 6), probes(loss, 1000)), (64, 11, 1));
-        assert_eq!((probes(LinkFault::default(), 1), probes(LinkFault { delay_ms: 9, ..loss }, 1)), (1, 1));
     }
 }

@@ -47,6 +47,8 @@ struct State {
     ingresses: BTreeMap<NodeId, Ingress>,
     /// The packet counts of each link from before the receiving container's last restart or the link's last repair.
     past_counts: BTreeMap<Link, LinkCounts>,
+    /// How many packets each link has dropped while its cuts were verified. They are not traffic of the system.
+    dropped_probes: BTreeMap<Link, u64>,
     /// For each node that is being started, the links on which its peers drop its replies until then.
     blocked: BTreeMap<NodeId, Vec<Link>>,
 }
@@ -408,7 +410,6 @@ impl Network for ContainerNetwork {
         state.conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
     }
 
-    /// Sends probe packets on every changed link, so that the effect is visible even if the nodes send nothing.
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state();
         let (mut cut, mut repaired) =
@@ -447,17 +448,19 @@ impl Network for ContainerNetwork {
             }
             state.conditions.entry(link).or_default().impairment = impairment;
         }
-        for link in links {
-            let condition = state.conditions.get(link).copied().unwrap_or_default();
-            (0..condition.probes(links.len())).for_each(|_| self.send_probes(&state, *link));
-        }
+        drop(state);
         let cut: Vec<Link> = cut.into_values().flatten().collect();
-        self.verify_cut(&mut state, &cut)
+        let before = self.counts(&cut)?;
+        let verified = self.verify_cut(&mut self.state(), &cut);
+        for ((link, now), before) in cut.iter().zip(self.counts(&cut)?).zip(before) {
+            *self.state().dropped_probes.entry(*link).or_default() += now.dropped - before.dropped;
+        }
+        verified
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
         let mut state = self.state();
-        let State { ingresses, past_counts, addresses, .. } = &mut *state;
+        let State { ingresses, past_counts, addresses, dropped_probes, .. } = &mut *state;
         let mut now = BTreeMap::new();
         for (node, ingress) in ingresses {
             now.insert(*node, PacketCounts::at(&mut ingress.filter).map_err(|why| format!("{node}: {why}"))?);
@@ -465,7 +468,11 @@ impl Network for ContainerNetwork {
         let of = |link: &Link| {
             let before = past_counts.get(link).copied().unwrap_or_default();
             let from = addresses.get(&link.from).into_iter().flatten();
-            before + now.get(&link.to).map(|seen| seen.from(from)).unwrap_or_default()
+            let all = before + now.get(&link.to).map(|seen| seen.from(from)).unwrap_or_default();
+            LinkCounts {
+                dropped: all.dropped.saturating_sub(dropped_probes.get(link).copied().unwrap_or(0)),
+                ..all
+            }
         };
         Ok(links.iter().map(of).collect())
     }

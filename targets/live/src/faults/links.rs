@@ -1,4 +1,5 @@
-//! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the traffic.
+//! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the system's own
+//! traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
 
 use super::{PendingResult, at_once, installed};
 use crate::cluster_state::ClusterState;
@@ -9,8 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long it may take until the effect of a fault is observed.
-const OBSERVATION_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long to wait for traffic on repaired links. A fault is observed for as long as it lasts.
+const REPAIR_TIMEOUT: Duration = Duration::from_millis(500);
+/// The longest time between two readings of the counters.
+const SLOWEST_POLL: Duration = Duration::from_millis(200);
 /// How much longer to observe after the first effect, so that the evidence includes other links.
 const SETTLING_TIME: Duration = Duration::from_millis(100);
 
@@ -23,14 +26,11 @@ pub fn cut(cluster: &Arc<ClusterState>, links: &[Link]) -> PendingResult {
         cluster,
         links,
         |condition| condition.cut = true,
-        blocked,
+        Expected { effect: blocked, lasts: |condition| condition.cut },
         |seen, unit| {
             let (all, blocked) = (seen.len(), seen.iter().copied().map(blocked));
             match blocked.clone().filter(|blocked| *blocked > 0).count() {
-                0 => Injection::Doubtful(format!(
-                    "no traffic on the {all} cut links within {} ms",
-                    OBSERVATION_TIMEOUT.as_millis()
-                )),
+                0 => Injection::Doubtful(format!("the system sent nothing over the {all} cut links")),
                 some => installed(format!("{some} of {all} links blocked {} {unit}", blocked.sum::<u64>())),
             }
         },
@@ -52,7 +52,8 @@ pub fn impair(cluster: &Arc<ClusterState>, links: &[Link], impairment: LinkFault
         return at_once(Injection::Skipped(why));
     }
     let change_it = move |condition: &mut LinkCondition| condition.impairment = impairment;
-    change(cluster, links, change_it, |counts| counts.affected(), impairment_result)
+    let expected = Expected { effect: |counts| counts.affected(), lasts: is_impaired };
+    change(cluster, links, change_it, expected, impairment_result)
 }
 
 /// Returns the result of an impairment, given the traffic of its links since it began.
@@ -60,12 +61,11 @@ fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> Injection {
     let (all, used) = (seen.len(), seen.iter().filter(|counts| counts.met > 0).count());
     let sum = seen.iter().fold(LinkCounts::default(), |sum, counts| sum + *counts);
     let LinkCounts { met, lost, delayed, duplicated, reordered, corrupted, held, .. } = sum;
-    let limit = OBSERVATION_TIMEOUT.as_millis();
     if used == 0 {
-        return Injection::Doubtful(format!("no traffic on the {all} impaired links within {limit} ms"));
+        return Injection::Doubtful(format!("the system sent nothing over the {all} impaired links"));
     }
     if sum.affected() == 0 {
-        let why = format!("{met} {unit} met the fault within {limit} ms, and it affected none of them");
+        let why = format!("{met} {unit} met the fault, and it affected none of them");
         return Injection::Doubtful(why);
     }
     installed(format!(
@@ -82,8 +82,7 @@ pub fn repair_cuts(cluster: &Arc<ClusterState>) -> PendingResult {
 
 /// Removes the impairments of all links.
 pub fn repair_impairments(cluster: &Arc<ClusterState>) -> PendingResult {
-    let links =
-        cluster.hosts.network().links_where(&|condition| condition.impairment != LinkFault::default());
+    let links = cluster.hosts.network().links_where(&is_impaired);
     repair(cluster, &links, |condition| condition.impairment = LinkFault::default())
 }
 
@@ -97,7 +96,7 @@ fn repair(cluster: &Arc<ClusterState>, links: &[Link], undo: impl Fn(&mut LinkCo
         cluster,
         links,
         undo,
-        |counts| counts.passed,
+        Expected { effect: |counts| counts.passed, lasts: |_| false },
         |seen, unit| {
             let (all, used) = (seen.len(), seen.iter().filter(|counts| counts.passed > 0).count());
             installed(format!("{all} links were repaired, and {used} carried {unit} again"))
@@ -110,12 +109,25 @@ fn blocked(counts: LinkCounts) -> u64 {
     counts.dropped + counts.held
 }
 
+fn is_impaired(condition: LinkCondition) -> bool {
+    condition.impairment != LinkFault::default()
+}
+
+/// How a change of links shows in their traffic.
+#[derive(Clone, Copy)]
+struct Expected {
+    /// Returns how many messages the change has affected.
+    effect: fn(LinkCounts) -> u64,
+    /// Returns whether a link in this condition still has the fault.
+    lasts: fn(LinkCondition) -> bool,
+}
+
 /// Changes links, waits for the first effect, and concludes the fault's result from the traffic since the change.
 fn change(
     cluster: &Arc<ClusterState>,
     links: &[Link],
     change: impl Fn(&mut LinkCondition),
-    effect: fn(LinkCounts) -> u64,
+    expected: Expected,
     conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> Injection + Send + 'static,
 ) -> PendingResult {
     let network = cluster.hosts.network();
@@ -126,32 +138,35 @@ fn change(
     };
     let (cluster, links) = (Arc::clone(cluster), links.to_vec());
     Box::pin(async move {
-        match watch(&cluster, &links, &before, effect).await {
+        match watch(&cluster, &links, &before, expected).await {
             Ok(seen) => conclude(&seen, cluster.hosts.network().traffic_unit()),
             Err(why) => Injection::Doubtful(why),
         }
     })
 }
 
-/// Waits until one of these links shows an effect, and a little longer. Returns the traffic of all of them since the
+/// Waits until one of these links shows an effect, and a little longer; or until the fault has ended. Returns the traffic of all of them since the
 /// change.
 async fn watch(
     cluster: &ClusterState,
     links: &[Link],
     before: &[LinkCounts],
-    effect: fn(LinkCounts) -> u64,
+    Expected { effect, lasts }: Expected,
 ) -> Result<Vec<LinkCounts>, String> {
-    let (deadline, mut settled) = (Instant::now() + OBSERVATION_TIMEOUT, None);
+    let (network, begin, mut settled) = (cluster.hosts.network(), Instant::now(), None);
+    let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
+    let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {
-        let now = cluster.hosts.network().counts(links)?;
+        let is_over = begin.elapsed() >= least && !has_fault();
+        let now = network.counts(links)?;
         let since: Vec<LinkCounts> = now.into_iter().zip(before).map(|(now, before)| now - *before).collect();
         if settled.is_none() && since.iter().any(|counts| effect(*counts) > 0) {
             settled = Some(Instant::now() + SETTLING_TIME);
         }
-        if Instant::now() >= settled.unwrap_or(deadline) {
+        if settled.map_or(is_over, |settled| Instant::now() >= settled) {
             return Ok(since);
         }
-        sleep(Duration::from_millis(10)).await;
+        sleep((begin.elapsed() / 20).clamp(Duration::from_millis(10), SLOWEST_POLL)).await;
     }
 }
 

@@ -130,7 +130,6 @@ impl Network for NamespaceHosts {
         state.conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
     }
 
-    /// Sends a probe packet on every changed link, so that the effect is visible even if the nodes send nothing.
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut state = self.state();
         let NetworkState { network, conditions } = &mut *state;
@@ -159,7 +158,6 @@ impl Network for NamespaceHosts {
             network.impair(&self.pairs(links), link_conversions::policy(*impairment)).map_err(why)?;
         }
         links.iter().for_each(|link| change(conditions.entry(*link).or_default()));
-        network.probe(&self.pairs(links));
         Ok(())
     }
 

@@ -172,25 +172,21 @@ impl SshHosts {
         self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes each of these hosts send a probe packet to the addresses of others. Link faults apply only to packets
-    /// from a host's data address. So for links with faults, the hosts also check whether the node's packets may have
-    /// another source address, and this returns the reasons.
-    fn send_probes(&self, probes: BTreeMap<(NodeId, bool), Vec<IpAddr>>) -> Vec<String> {
-        let peers = self.options.ports.peers;
-        let sent = probes.into_iter().map(|((node, impaired), at)| {
+    /// Link faults apply only to packets from a host's data address. Returns the reasons why packets from these nodes to the given
+    /// addresses may have another source address.
+    fn wrong_sources(&self, destinations: BTreeMap<NodeId, Vec<IpAddr>>) -> Vec<String> {
+        let port = Some(self.options.ports.peers);
+        let sent = destinations.into_iter().map(|(node, at)| {
             let host = self.host(node);
-            let request = Request::SendProbes { from: host.listen, at, port: impaired.then_some(peers) };
-            (host, impaired, host.send_request(request))
+            (host, host.send_request(Request::SendProbes { from: host.listen, at, port }))
         });
         // Send all requests before waiting for the first answer.
         let sent: Vec<_> = sent.collect();
         let wrong_sources =
-            sent.into_iter().filter(|(_, impaired, _)| *impaired).filter_map(|(host, _, pending)| {
-                match pending.and_then(|pending| pending.wait()) {
-                    Ok(Answer::WrongSource(why)) => Some(format!("{}: {why}", host.label())),
-                    // A failed probe does not matter here, because the packet counts show the effect.
-                    _ => None,
-                }
+            sent.into_iter().filter_map(|(host, pending)| match pending.and_then(|pending| pending.wait()) {
+                Ok(Answer::WrongSource(why)) => Some(format!("{}: {why}", host.label())),
+                // A failed check does not matter here, because the packet counts show the effect.
+                _ => None,
             });
         wrong_sources.collect()
     }
@@ -292,11 +288,10 @@ impl Network for SshHosts {
         selected.collect::<BTreeSet<Link>>().into_iter().collect()
     }
 
-    /// Updates all hosts in parallel. Then every changed link is tested with a probe packet, so that the effect is
-    /// visible even if the nodes send nothing.
+    /// Updates all hosts in parallel.
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let mut orders: BTreeMap<NodeId, BTreeMap<IpAddr, protocol::SourceFaults>> = BTreeMap::new();
-        let mut probes: BTreeMap<(NodeId, bool), Vec<IpAddr>> = BTreeMap::new();
+        let mut destinations: BTreeMap<NodeId, Vec<IpAddr>> = BTreeMap::new();
         let mut state = self.links();
         let Links { conditions, unchanged, .. } = &mut *state;
         for link in links {
@@ -309,8 +304,9 @@ impl Network for SshHosts {
                 policy: link_conversions::policy(condition.impairment),
             };
             orders.entry(link.to).or_default().insert(from, faults);
-            let probes = probes.entry((link.from, *condition != LinkCondition::default())).or_default();
-            probes.extend(std::iter::repeat_n(to, condition.probes(links.len())));
+            if *condition != LinkCondition::default() {
+                destinations.entry(link.from).or_default().push(to);
+            }
         }
         drop(state);
         block_in_place(|| {
@@ -328,7 +324,7 @@ impl Network for SshHosts {
                 result.err().map(|why| format!("{}: {why}", host.label()))
             });
             let mut failures: Vec<String> = failures.collect();
-            failures.extend(self.send_probes(probes));
+            failures.extend(self.wrong_sources(destinations));
             if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
         })
     }
