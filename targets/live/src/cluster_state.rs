@@ -42,6 +42,8 @@ pub struct ClusterState {
     pub members: Members,
     /// The channel to the harness, for events such as fault results and unexpected exits.
     pub events: mpsc::Sender<ClusterEvent>,
+    /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot undo it before.
+    pub pausing: Arc<tokio::sync::Mutex<()>>,
     /// For each node, a lock that is held while its lost host is restored.
     restoring: BTreeMap<NodeId, tokio::sync::Mutex<()>>,
     /// An error of the harness itself, until it is reported.
@@ -111,6 +113,7 @@ impl ClusterState {
             resource_limits: ResourceLimits::new(control),
             members: Members::new(ids, spares),
             events,
+            pausing: Arc::default(),
             restoring: ids.iter().map(|id| (*id, tokio::sync::Mutex::default())).collect(),
             harness_error: Mutex::default(),
         })

@@ -23,6 +23,8 @@ pub struct SkewedNode {
     change: AppliedClockChange,
     /// What its clocks showed before the change.
     before: Option<ClockSample>,
+    /// What they showed before the next fault could change them again.
+    after: Option<ClockSample>,
 }
 
 /// Changes the clocks of these nodes: they jump by `jump_ms`, and then run at `rate_ppm` (1,000,000 is the true rate).
@@ -43,7 +45,11 @@ pub async fn skew(
         let clocks = Arc::clone(&cluster.clock_faults);
         let apply = move || clocks.change_clocks(id, pid, jump_ms.saturating_mul(1_000_000), rate_ppm);
         match spawn_blocking(apply).await {
-            Ok(Ok(change)) => skewed.push(SkewedNode { node: Arc::clone(node), pid, change, before }),
+            Ok(Ok(change)) => {
+                // A node that did not respond before would delay later faults a second time.
+                let after = if before.is_some() { node.read_clocks(pid).await } else { None };
+                skewed.push(SkewedNode { node: Arc::clone(node), pid, change, before, after });
+            }
             Ok(Err(error)) => skipped.push(format!("{id} was skipped: {error}")),
             Err(panic) => skipped.push(format!("{id} was skipped: {panic}; please report this bug")),
         }
@@ -66,7 +72,7 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
         let clocks = Arc::clone(&cluster.clock_faults);
         match (spawn_blocking(move || clocks.repair(id)).await, pid) {
             (Ok(Some(Ok(change))), Some(pid)) => {
-                restored.push(SkewedNode { node: Arc::clone(node), pid, change, before });
+                restored.push(SkewedNode { node: Arc::clone(node), pid, change, before, after: None });
             }
             (_, was) if running(node) != was => seen.push(starts_with_true_clocks(id)),
             (_, None) => seen.push(starts_with_true_clocks(id)),
@@ -100,7 +106,7 @@ pub async fn reapply(
         Ok(changed) => changed?,
         Err(panic) => Err(format!("{panic}; please report this bug")),
     };
-    let skewed = |change| SkewedNode { node: Arc::clone(node), pid, change, before: None };
+    let skewed = |change| SkewedNode { node: Arc::clone(node), pid, change, before: None, after: None };
     Some(
         changed
             .map(skewed)
@@ -135,6 +141,9 @@ impl SkewedNode {
     pub async fn observe(self) -> Result<String, String> {
         let deadline = Instant::now() + OBSERVATION_TIMEOUT;
         let mut readings = ClockReadings::new(self.node.id(), self.change, self.before);
+        if let Some(result) = self.after.and_then(|sample| readings.add(sample)) {
+            return result;
+        }
         loop {
             let sample = self.node.read_clocks(self.pid).await;
             if let Some(result) = sample.and_then(|sample| readings.add(sample)) {

@@ -45,8 +45,8 @@ async fn inject(cluster: &Arc<ClusterState>, fault: &Fault) -> PendingResult {
         Fault::Kill { nodes } => processes::kill(cluster, nodes),
         Fault::Terminate { nodes } => processes::terminate(cluster, nodes),
         Fault::Start { nodes } => processes::start(cluster, nodes).await,
-        Fault::Pause { nodes } => processes::pause(cluster, nodes),
-        Fault::Resume { nodes } => processes::resume(cluster, nodes),
+        Fault::Pause { nodes } => processes::pause(cluster, nodes).await,
+        Fault::Resume { nodes } => processes::resume(cluster, nodes).await,
         Fault::Repair { kind: FaultKind::Partition } => links::repair_cuts(cluster),
         Fault::Repair { kind: FaultKind::Packets } => links::repair_impairments(cluster),
         Fault::Repair { kind: FaultKind::Kill | FaultKind::Crash } => {
@@ -62,7 +62,7 @@ async fn inject(cluster: &Arc<ClusterState>, fault: &Fault) -> PendingResult {
             if paused.is_empty() {
                 at_once(installed("no node was paused"))
             } else {
-                processes::resume(cluster, &paused)
+                processes::resume(cluster, &paused).await
             }
         }
         Fault::Repair { kind: FaultKind::Clock } => clocks::repair(cluster).await,

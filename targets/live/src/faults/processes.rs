@@ -9,6 +9,7 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep};
 
 /// How long to wait until a process reacts to a signal other than SIGKILL.
@@ -175,7 +176,8 @@ pub async fn start_after_repair(
 }
 
 /// Stops the processes of these nodes with SIGSTOP. The result is known when the kernel reports them as stopped.
-pub fn pause(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+pub async fn pause(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+    let turn = Arc::clone(&cluster.pausing).lock_owned().await;
     let stop = |node: &Node| {
         if cluster.resource_limits.is_frozen(node.id()) {
             return Ok(None);
@@ -183,18 +185,24 @@ pub fn pause(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
         node.signal(Signal::SIGSTOP, |state| !state.killed && !std::mem::replace(&mut state.paused, true))
     };
     let (signalled, skipped) = signal_nodes(cluster, nodes, "down, frozen or paused already", stop);
-    check_stopped(signalled, skipped, true)
+    check_stopped(signalled, skipped, true, turn)
 }
 
 /// Resumes the paused processes of these nodes with SIGCONT. The result is known when the kernel reports them as running.
-pub fn resume(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+pub async fn resume(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+    let turn = Arc::clone(&cluster.pausing).lock_owned().await;
     let resume_process =
         |node: &Node| node.signal(Signal::SIGCONT, |state| std::mem::take(&mut state.paused));
     let (signalled, skipped) = signal_nodes(cluster, nodes, "not paused", resume_process);
-    check_stopped(signalled, skipped, false)
+    check_stopped(signalled, skipped, false, turn)
 }
 
-fn check_stopped(signalled: SignalledNodes, skipped: Vec<String>, stopped: bool) -> PendingResult {
+fn check_stopped(
+    signalled: SignalledNodes,
+    skipped: Vec<String>,
+    stopped: bool,
+    turn: OwnedMutexGuard<()>,
+) -> PendingResult {
     if signalled.is_empty() {
         return at_once(super::skipped(&skipped));
     }
@@ -220,6 +228,7 @@ fn check_stopped(signalled: SignalledNodes, skipped: Vec<String>, stopped: bool)
                 }
             }
         }
+        drop(turn);
         conclusion(seen, doubts)
     })
 }
