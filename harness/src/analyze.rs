@@ -77,7 +77,7 @@ impl CheckSpec {
     /// Selects the checkers of a run of `tribunal test`, which follow from its `test.json`.
     pub fn of(file: &TestFile) -> CheckSpec {
         let (workload, expect) = (file.workload.clone(), file.expect.clone());
-        let nemesis = file.nemesis.clone();
+        let nemesis = if file.nemesis_optional { Vec::new() } else { file.nemesis.clone() };
         let check_invariants = file.target == "sim" && !file.black_box;
         CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants }
     }

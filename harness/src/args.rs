@@ -119,7 +119,7 @@ pub struct TestArgs {
     pub on: Target,
     /// Workload to run (see `tribunal list workloads`) [default: `commit` for atomic commitment protocols, otherwise the
     /// first that the system supports]
-    #[arg(long)]
+    #[arg(long, short)]
     pub workload: Option<String>,
     /// Consistency model to check (see `tribunal list workloads`) [default: the system's documented guarantee]
     #[arg(long, value_name = "LEVEL")]
@@ -176,7 +176,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "FILE")]
     pub kernel: Option<PathBuf>,
     /// Number of nodes [default: 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    #[arg(long, alias = "node-count", value_name = "N", allow_negative_numbers = true)]
     pub nodes: Option<u16>,
     /// Number of concurrent clients, or a multiple of the number of nodes such as 2n [default: 2n]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
@@ -263,7 +263,7 @@ pub struct CheckArgs {
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Use the checkers of this workload (see `tribunal list workloads`) [default: the workload in test.json]
-    #[arg(long, conflicts_with = "model")]
+    #[arg(long, short, conflicts_with = "model")]
     pub workload: Option<String>,
     /// Check the history against this model (see `tribunal list models`) [default: guessed from the operations]
     #[arg(long)]

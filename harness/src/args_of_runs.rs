@@ -120,7 +120,7 @@ pub struct SweepArgs {
     #[arg(long, default_value = "100", value_name = "SEEDS")]
     pub seeds: String,
     /// Workloads [default: that of each system]
-    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    #[arg(long, short, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
     /// Known bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was found
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]

@@ -4,9 +4,10 @@ use crate::args::{Target, TestArgs};
 use cluster::{Abilities, HarnessError};
 use history::formats::decode_text;
 use history::{FaultKind, Rng};
-use nemesis::{FaultSpec, NemesisSpec, Plan};
+use nemesis::{FaultSpec, NemesisSpec, Plan, Selector};
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 use systems::SystemSpec;
@@ -17,6 +18,9 @@ pub const DEFAULT_FAULTS: [FaultKind; 4] =
 
 /// The default average duration of a fault.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The largest plan or nemesis file, in bytes.
+const MAX_FILE_BYTES: u64 = 64 << 20;
 
 /// The default number of nodes.
 const DEFAULT_NODES: u16 = 5;
@@ -35,6 +39,12 @@ pub struct PlannedFaults {
     pub interval: Duration,
     /// The requested faults that the target does not support, with the reason.
     pub missing: BTreeMap<FaultKind, String>,
+    /// The faults that would have been chosen for the user, but not with this system, target or number of nodes; with the reason.
+    pub left_out: BTreeMap<FaultKind, String>,
+    /// Whether only the seed chose the kinds, so that none of them has to take effect.
+    pub optional: bool,
+    /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
+    pub extensible: Option<NemesisSpec>,
 }
 
 /// Returns the number of nodes of a run: that of `--nodes`, or one that `rng` chooses with `--swarm`, or 5.
@@ -69,7 +79,7 @@ fn requests(args: &TestArgs, kinds: &[&str]) -> bool {
     let named = args.nemesis.as_deref().unwrap_or_default();
     let files = [&args.plan, &args.nemesis_file];
     let files = files.into_iter().flatten().filter_map(|path| read(path).ok());
-    let written: String = files.collect();
+    let written = files.collect::<String>().to_ascii_lowercase();
     let wanted = kinds.iter().any(|kind| named.contains(kind) || written.contains(kind));
     let everything = without_together(named).0 == "all"
         || (args.swarm && args.nemesis.is_none() && args.nemesis_file.is_none());
@@ -88,15 +98,11 @@ impl PlannedFaults {
         abilities: &Abilities,
         rng: &Rng,
     ) -> Result<PlannedFaults, HarnessError> {
-        let cannot = |kind: FaultKind| match abilities.faults.get(&kind) {
-            Some(Ok(())) => None,
-            Some(Err(why)) => Some(why.clone()),
-            None => Some("this target does not support it".to_owned()),
-        };
+        let system = systems::find(&args.system)?;
         let planned = args.plan.as_deref().map(|path| read_plan(path, nodes)).transpose()?;
         let mut spec = match &planned {
             Some(_) => NemesisSpec::new(Vec::new(), interval(args, rng)),
-            None => nemesis_spec(args, abilities, rng)?,
+            None => nemesis_spec(args, &system, nodes, abilities, rng)?,
         };
         spec.fault_specs
             .iter()
@@ -111,7 +117,7 @@ impl PlannedFaults {
         kinds.sort_unstable();
         kinds.dedup();
         let missing: BTreeMap<FaultKind, String> =
-            kinds.iter().filter_map(|kind| Some((*kind, cannot(*kind)?))).collect();
+            kinds.iter().filter_map(|kind| Some((*kind, unsupported(*kind, abilities)?))).collect();
         if let Some((kind, why)) = missing.first_key_value()
             && !args.allow_missing
         {
@@ -126,15 +132,58 @@ impl PlannedFaults {
                 Plan(plan.0.into_iter().filter(|step| kinds.contains(&step.intent.kind())).collect())
             }
             None => {
-                let plan = nemesis::plan(&spec, args.time_limit, rng.split("plan"));
-                if systems::find(&args.system)?.reports_leader() { plan } else { plan.without_leaders() }
+                let plan = nemesis::limited_plan(&spec, args.time_limit, rng.split("plan")).map_err(|why| {
+                    HarnessError::new("plan the faults", why)
+                        .advise("Use a shorter --time-limit or a longer --nemesis-interval, and `tribunal sweep` for many runs.")
+                })?;
+                if system.reports_leader() { plan } else { plan.without_leaders() }
             }
         };
         let mut listed: Vec<String> = spec.fault_specs.iter().map(FaultSpec::to_string).collect();
         listed.extend(spec.together.then(|| TOGETHER.to_owned()));
         let nemesis = if listed.is_empty() { "none".to_owned() } else { listed.join(",") };
-        Ok(PlannedFaults { nemesis, kinds, plan, interval: spec.interval, missing })
+        let left_out = left_out(args, &system, nodes, abilities)?;
+        // Otherwise the user has chosen when faults or operations end.
+        let is_open =
+            args.plan.is_none() && args.operations.is_none() && spec.stop.is_none() && !args.no_heal;
+        let (interval, extensible) = (spec.interval, is_open.then_some(spec));
+        let optional = args.swarm && args.nemesis.is_none() && args.nemesis_file.is_none();
+        Ok(PlannedFaults { nemesis, kinds, plan, interval, missing, left_out, optional, extensible })
     }
+}
+
+/// Returns why a cluster does not support a kind of fault; `None` if it does.
+fn unsupported(kind: FaultKind, abilities: &Abilities) -> Option<String> {
+    match abilities.faults.get(&kind) {
+        Some(ability) => ability.clone().err(),
+        None => Some("this target does not support it".to_owned()),
+    }
+}
+
+/// Returns why a fault that a system documents cannot be chosen for this cluster; `None` if it can.
+fn obstacle(fault: &FaultSpec, nodes: u16, abilities: &Abilities) -> Option<String> {
+    // A system that tolerates the loss of only some nodes needs a majority of others to recover them.
+    let needs_majority = match fault.kind {
+        FaultKind::Partition | FaultKind::Packets if nodes == 1 => {
+            return Some("a single node has no links".to_owned());
+        }
+        FaultKind::Kill | FaultKind::Crash => {
+            matches!(fault.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird))
+        }
+        kind => kind == FaultKind::Damage,
+    };
+    let too_few = || format!("{fault} would leave no majority of {nodes} nodes: use --nodes 3");
+    unsupported(fault.kind, abilities).or_else(|| (needs_majority && nodes < 3).then(too_few))
+}
+
+/// Returns the faults that a system documents to tolerate, also damage to its data.
+fn documented_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, HarnessError> {
+    let survives = system.survives();
+    if survives.is_empty() {
+        return Ok(Vec::new());
+    }
+    let doing = || format!("use `faults` in [guarantees] of {}", system.name());
+    FaultSpec::parse_list(&survives, abilities).map_err(|error| HarnessError::new(doing(), error))
 }
 
 /// Returns the faults that a system documents to tolerate and the cluster supports. `damage` is never among them, because even
@@ -143,21 +192,31 @@ impl PlannedFaults {
 /// # Errors
 /// If the system's definition names an unknown fault.
 pub fn tolerated_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, HarnessError> {
-    let faults = documented_faults(system, abilities)?;
-    Ok(faults.into_iter().filter(|fault| fault.kind.is_survivable()).collect())
+    let mut faults = documented_faults(system, abilities)?;
+    faults.retain(|fault| fault.kind.is_survivable() && unsupported(fault.kind, abilities).is_none());
+    Ok(faults)
 }
 
-/// Returns the faults that a system documents to tolerate and the cluster supports, also damage to its data.
-fn documented_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, HarnessError> {
-    let survives = system.survives();
-    if survives.is_empty() {
-        return Ok(Vec::new());
+/// Returns the kinds of faults that are left out although the user did not exclude them, each with the reason.
+fn left_out(
+    args: &TestArgs,
+    system: &SystemSpec,
+    nodes: u16,
+    abilities: &Abilities,
+) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
+    let is_all = args.nemesis.as_deref().map(|list| without_together(list).0 == "all");
+    if args.plan.is_some() || args.nemesis_file.is_some() || is_all == Some(false) {
+        return Ok(BTreeMap::new());
     }
-    let can = |fault: &FaultSpec| abilities.faults.get(&fault.kind).is_some_and(Result::is_ok);
-    let faults = FaultSpec::parse_list(&survives, abilities);
-    let doing = || format!("use `faults` in [guarantees] of {}", system.name());
-    let faults = faults.map_err(|error| HarnessError::new(doing(), error))?;
-    Ok(faults.into_iter().filter(can).collect())
+    let documented = documented_faults(system, abilities)?;
+    let reason = |kind: FaultKind| {
+        let of_kind = documented.iter().filter(|fault| fault.kind == kind);
+        let obstacles: Option<Vec<String>> = of_kind.map(|fault| obstacle(fault, nodes, abilities)).collect();
+        let undocumented = || format!("not among the faults that {} documents to tolerate", system.name());
+        obstacles?.pop().or_else(|| DEFAULT_FAULTS.contains(&kind).then(undocumented))
+    };
+    let is_wanted = |kind: &FaultKind| is_all.is_some() || args.swarm || DEFAULT_FAULTS.contains(kind);
+    Ok(FaultKind::survivable().filter(is_wanted).filter_map(|kind| Some((kind, reason(kind)?))).collect())
 }
 
 /// The word in a list of faults that lets some of them coincide.
@@ -176,9 +235,19 @@ fn interval(args: &TestArgs, rng: &Rng) -> Duration {
     args.nemesis_interval.unwrap_or_else(default_interval)
 }
 
-fn nemesis_spec(args: &TestArgs, abilities: &Abilities, rng: &Rng) -> Result<NemesisSpec, HarnessError> {
-    let (interval, system) = (interval(args, rng), systems::find(&args.system)?);
-    let tolerated = tolerated_faults(&system, abilities)?;
+fn nemesis_spec(
+    args: &TestArgs,
+    system: &SystemSpec,
+    nodes: u16,
+    abilities: &Abilities,
+    rng: &Rng,
+) -> Result<NemesisSpec, HarnessError> {
+    let interval = interval(args, rng);
+    let possible = |mut faults: Vec<FaultSpec>| {
+        faults.retain(|fault| obstacle(fault, nodes, abilities).is_none());
+        faults
+    };
+    let tolerated = possible(tolerated_faults(system, abilities)?);
     let listed = |list: &str| {
         let (list, together) = without_together(list);
         let faults =
@@ -190,7 +259,9 @@ fn nemesis_spec(args: &TestArgs, abilities: &Abilities, rng: &Rng) -> Result<Nem
         (Some(path), _) => NemesisSpec::read(&read(path)?, interval)
             .map_err(|error| HarnessError::new(format!("use the nemesis file {}", path.display()), error))?,
         (None, Some(list)) => listed(list)?,
-        (None, None) if args.swarm => NemesisSpec::new(documented_faults(&system, abilities)?, interval),
+        (None, None) if args.swarm => {
+            NemesisSpec::new(possible(documented_faults(system, abilities)?), interval)
+        }
         (None, None) => {
             let usual = |fault: &FaultSpec| DEFAULT_FAULTS.contains(&fault.kind);
             NemesisSpec::new(tolerated.into_iter().filter(usual).collect(), interval)
@@ -211,7 +282,11 @@ fn nemesis_spec(args: &TestArgs, abilities: &Abilities, rng: &Rng) -> Result<Nem
 
 fn read(path: &Path) -> Result<String, HarnessError> {
     let failed = |why: String| HarnessError::new(format!("read {}", path.display()), why);
-    let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
+    let mut bytes = Vec::new();
+    let read = fs::File::open(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
+    if read.map_err(|error| failed(error.to_string()))? as u64 > MAX_FILE_BYTES {
+        return Err(failed(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20)));
+    }
     decode_text(&bytes).map_err(failed)
 }
 

@@ -19,7 +19,9 @@ mod definitions;
 mod doctor;
 mod duration;
 pub mod exit;
+mod extension;
 mod extra_input;
+mod fault_coverage;
 pub mod fault_results;
 mod faults;
 mod generate;
@@ -61,6 +63,7 @@ pub mod tally;
 pub mod target;
 mod test;
 pub mod trial;
+mod typed_args;
 mod vm;
 mod warden;
 
@@ -71,7 +74,7 @@ use std::process::ExitCode;
 
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
-    let args = match Args::try_parse() {
+    let args = match Args::try_parse_from(typed_args::normalized(std::env::args_os())) {
         Ok(args) => args,
         Err(error) => {
             let usage = error.use_stderr();

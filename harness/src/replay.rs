@@ -140,7 +140,7 @@ fn reason(run: &RecordedRun) -> String {
 /// # Errors
 /// If an argument is invalid, or the target cannot be used.
 pub fn prepared(args: &ReplayArgs, run: &RecordedRun, repeated: &TestArgs) -> Result<Test, HarnessError> {
-    let test = Test::new(repeated.clone(), None)?;
+    let test = Test::new(repeated.clone(), None)?.repeating(&run.test);
     Ok(match &run.test.vm {
         Some(recorded) if !args.inexact => test.with_required_machine(recorded.clone()),
         _ => test,
@@ -161,7 +161,8 @@ fn arguments(
     let doing = "write the recorded operations to a temporary file";
     let failed = |error: std::io::Error| HarnessError::new(doing, error);
     // Elections take another time than before, so single reads could fail at the end.
-    let recorded = Operations::of(&read_recorded_history(run)?, run.test.concurrency);
+    let history = read_recorded_history(run)?;
+    let recorded = Operations::of(&history, run.test.concurrency);
     let operations = Operations { finale: Vec::new(), own_final: true, ..recorded };
     let mut file = NamedTempFile::new().map_err(failed)?;
     serde_json::to_vec(&operations)
@@ -172,7 +173,8 @@ fn arguments(
     let repeated = TestArgs {
         operations: Some(file.path().to_owned()),
         // The main phase ends with the last call. On a slower machine that is later.
-        time_limit: repeated.time_limit + Duration::from_secs(10),
+        time_limit: crate::extension::recorded_time_limit(repeated.time_limit, &history)
+            + Duration::from_secs(10),
         plan: fs::exists(&plan).unwrap_or(false).then_some(plan),
         ..without_generator(repeated)
     };

@@ -3,6 +3,7 @@
 use crate::analyze::Analysis;
 use crate::check_file::CheckedFile;
 use crate::exit::Exit;
+use crate::fault_coverage;
 use crate::fault_results::{FaultAttempt, FaultCounts};
 use crate::history_file::HistoryFile;
 use crate::reproduce;
@@ -88,7 +89,8 @@ pub fn print_banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) {
 /// Prints the result of a run of `tribunal test`, whose run directory is `path`. Returns `Exit::Harness` if that fails,
 /// otherwise `Exit::Valid`, whatever the verdict is.
 pub fn print_summary(analysis: &Analysis, file: &TestFile, path: &Path) -> Exit {
-    let mut page = summary_text(analysis);
+    let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
+    page += &fault_coverage::reasons(analysis, file);
     for (kind, why) in &file.missing {
         let _ = writeln!(page, "missing:    {kind}: {why}");
     }
@@ -120,7 +122,7 @@ pub fn print_headline(files: usize, source: &HistoryFile, analysis: &Analysis) {
 /// Prints the result of `tribunal check --workload` for a history without a `test.json`. Returns `Exit::Harness` if that fails,
 /// otherwise `Exit::Valid`, whatever the verdict is.
 pub fn print_analysis(analysis: &Analysis) -> Exit {
-    print_result(&summary_text(analysis))
+    print_result(&summary_text(analysis, ""))
 }
 
 /// Prints the result of checking the file `name` against models: one line, then the explanation of each anomaly.
@@ -174,7 +176,7 @@ pub fn explanation(analysis: &Analysis, drawn: &[(usize, usize, String)]) -> Str
     page
 }
 
-fn summary_text(analysis: &Analysis) -> String {
+fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     let tally = &analysis.tally;
     let mut page = String::new();
     let counts = [(tally.ok, "ok"), (tally.fail, "fail"), (tally.uncertain(), "unknown")];
@@ -201,7 +203,7 @@ fn summary_text(analysis: &Analysis) -> String {
         push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &|_| None);
     }
     let verdict = analysis.verdict.to_string().to_uppercase();
-    let _ = writeln!(page, "{}\n", colored(analysis.verdict, &verdict));
+    let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));
     page
 }
 

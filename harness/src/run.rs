@@ -6,15 +6,16 @@
 //! recorded early only widens an interval: it can hide an anomaly, but never create one.
 
 use crate::branch::BranchPoints;
+use crate::extension::Extension;
 use crate::observations::Observer;
 use crate::tally::Tally;
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::jsonl::Writer;
 use history::{
-    Call, Digest, Event, Fault, FaultKind, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time,
+    Call, CallKind, Digest, Event, Fault, FaultKind, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time,
 };
 use nemesis::{ClusterView, NemesisAction, Plan, PlanExecutor};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -85,12 +86,18 @@ pub struct Run<'r, W: Write> {
     violated: bool,
     observer: Option<&'r mut Observer>,
     branch_points: Option<BranchPoints>,
+    extension: Option<&'r mut Extension>,
+    /// For each kind of call that has completed, whether one has succeeded.
+    succeeded: BTreeMap<CallKind, bool>,
+    /// The faults that the cluster has skipped since the plan was last followed.
+    skipped: Vec<Fault>,
 }
 
 #[derive(Clone, Copy)]
 struct Worker {
     process: ProcessId,
-    busy: bool,
+    /// The kind of its open call, if it has one.
+    open: Option<CallKind>,
 }
 
 /// A recorded operation or fault that is executed once the record has been written.
@@ -133,7 +140,7 @@ impl<'r, W: Write> Run<'r, W> {
             stop,
             stop_main: None,
             rng,
-            workers: processes.clone().map(|process| Worker { process, busy: false }).collect(),
+            workers: processes.clone().map(|process| Worker { process, open: None }).collect(),
             free: processes.collect(),
             tally: Tally::default(),
             actions: Vec::new(),
@@ -142,6 +149,9 @@ impl<'r, W: Write> Run<'r, W> {
             violated: false,
             observer: None,
             branch_points: None,
+            extension: None,
+            succeeded: BTreeMap::new(),
+            skipped: Vec::new(),
         })
     }
 
@@ -163,6 +173,12 @@ impl<'r, W: Write> Run<'r, W> {
     #[must_use]
     pub fn branching_at(mut self, branch_points: Option<BranchPoints>) -> Run<'r, W> {
         self.branch_points = branch_points;
+        self
+    }
+
+    /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have succeeded.
+    pub(crate) fn extended_by(mut self, extension: Option<&'r mut Extension>) -> Run<'r, W> {
+        self.extension = extension;
         self
     }
 
@@ -188,6 +204,7 @@ impl<'r, W: Write> Run<'r, W> {
         let begin = self.cluster.now();
         let mut executor = PlanExecutor::new(std::mem::take(&mut self.plan), begin, self.rng.clone());
         self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
+        self.extend_main(&mut executor)?;
         self.check_branches()?;
         self.record_usage();
         executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
@@ -212,6 +229,47 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(EndReason::Complete)
     }
 
+    /// Adds rounds to the main phase for as long as they are needed. Clients go on with their operations.
+    fn extend_main(&mut self, executor: &mut PlanExecutor) -> Result<(), HarnessError> {
+        let Some(extension) = self.extension.take() else { return Ok(()) };
+        let begin = executor.start_time();
+        let elapsed = |run: &Self| Time::ZERO + run.cluster.now().since(begin);
+        while self.goes_on(Phase::Main) && extension.is_needed(&self.tally, self.is_starved()) {
+            executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+            executor.append(extension.repairs(elapsed(self)));
+            let limit = self.cluster.now() + self.config.heal;
+            loop {
+                self.run_phase(Phase::Main, Some(executor), self.cluster.now() + POLL_INTERVAL)?;
+                let has_recovered = self.injecting == 0 && !self.is_leaderless();
+                if has_recovered || self.cluster.now() >= limit || !self.goes_on(Phase::Main) {
+                    break;
+                }
+            }
+            // The result of the last fault may have arrived meanwhile.
+            if extension.is_needed(&self.tally, self.is_starved()) {
+                let (plan, duration) = extension.faults(elapsed(self), &self.tally);
+                executor.append(plan);
+                self.run_phase(Phase::Main, Some(executor), self.cluster.now() + duration)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether too few operations have succeeded for a valid verdict.
+    fn is_starved(&self) -> bool {
+        self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
+            || self.succeeded.values().any(|succeeded| !succeeded)
+    }
+
+    fn is_leaderless(&self) -> bool {
+        self.cluster.has_leader() && self.cluster.primaries().is_empty()
+    }
+
+    /// Returns whether nothing has ended this phase early.
+    fn goes_on(&self, phase: Phase) -> bool {
+        !self.stopped() && !self.violated && !self.is_main_stopped(phase)
+    }
+
     fn record_usage(&mut self) {
         if let Some(observer) = &mut self.observer {
             observer.record_usage(&*self.cluster);
@@ -225,7 +283,7 @@ impl<'r, W: Write> Run<'r, W> {
         mut executor: Option<&mut PlanExecutor>,
         end: Time,
     ) -> Result<(), HarnessError> {
-        while self.cluster.now() < end && !self.stopped() && !self.violated && !self.is_main_stopped(phase) {
+        while self.cluster.now() < end && self.goes_on(phase) {
             let mut until = end;
             if let Some(executor) = executor.as_deref_mut() {
                 self.branch_if_due(executor)?;
@@ -255,8 +313,7 @@ impl<'r, W: Write> Run<'r, W> {
     /// Checks that the main phase has reached all branches, unless it ended early.
     fn check_branches(&self) -> Result<(), HarnessError> {
         let late = self.branch_points.as_ref().and_then(BranchPoints::unreached);
-        let is_complete = !self.stopped() && !self.violated && !self.is_main_stopped(Phase::Main);
-        late.filter(|_| is_complete).map_or(Ok(()), |time| {
+        late.filter(|_| self.goes_on(Phase::Main)).map_or(Ok(()), |time| {
             let why = format!("the main phase ended at {}", self.cluster.now());
             Err(HarnessError::new(format!("continue with another seed at {time}"), why))
         })
@@ -265,6 +322,7 @@ impl<'r, W: Write> Run<'r, W> {
     /// Records the faults that are due. Returns when the next ones may be.
     fn inject_due_faults(&mut self, executor: &mut PlanExecutor) -> Result<Time, HarnessError> {
         let now = self.cluster.now();
+        self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
         if executor.is_waiting() || executor.next_due() <= now {
             let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
             let (primaries, serving) = (self.cluster.primaries(), self.cluster.serving());
@@ -312,7 +370,7 @@ impl<'r, W: Write> Run<'r, W> {
             };
             self.free.remove(at);
             let worker = process.0 % self.config.concurrency;
-            self.workers[worker as usize].busy = true;
+            self.workers[worker as usize].open = Some(call.kind());
             let node = node.unwrap_or(self.nodes[worker as usize % self.nodes.len()]);
             self.record(Event::Invoke { process, node, call: call.clone() })?;
             self.actions.push(Action::Call(process, node, call));
@@ -371,6 +429,9 @@ impl<'r, W: Write> Run<'r, W> {
             ClusterEvent::Injected { fault, result } => {
                 self.injecting = self.injecting.saturating_sub(1);
                 self.nodes = self.cluster.nodes();
+                if matches!(result, Injection::Skipped(_)) {
+                    self.skipped.push(fault.clone());
+                }
                 self.record(Event::Injected { fault: Box::new(fault), result: Box::new(result) })
             }
             ClusterEvent::Exited { node, how } => self.record(Event::Died { node, how }),
@@ -383,11 +444,11 @@ impl<'r, W: Write> Run<'r, W> {
 
     fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
         let worker = &mut self.workers[(process.0 % self.config.concurrency) as usize];
-        if worker.process != process || !worker.busy {
+        let Some(kind) = worker.open.take_if(|_| worker.process == process) else {
             let why = "it has no open operation; please report this bug";
             return Err(HarnessError::new(format!("record a result of {process}"), why));
-        }
-        worker.busy = false;
+        };
+        *self.succeeded.entry(kind).or_default() |= outcome.is_ok();
         if outcome.is_unknown() {
             // The operation may take effect at any later time, so this process id cannot be reused.
             worker.process = ProcessId(process.0 + self.config.concurrency);
@@ -408,8 +469,7 @@ impl<'r, W: Write> Run<'r, W> {
         }
         executed?;
         let limit = self.cluster.now() + self.config.heal;
-        let leaderless = |cluster: &dyn Cluster| cluster.has_leader() && cluster.primaries().is_empty();
-        while leaderless(&*self.cluster) && self.cluster.now() < limit && !self.violated {
+        while self.is_leaderless() && self.cluster.now() < limit && !self.violated {
             self.receive_events(limit.min(self.cluster.now() + POLL_INTERVAL))?;
         }
         Ok(())

@@ -68,6 +68,15 @@ pub struct TestFile {
     /// Requested faults that the target cannot inject, with the reason.
     #[serde(default)]
     pub missing: BTreeMap<history::FaultKind, String>,
+    /// Default faults that were not planned, with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<history::FaultKind, String>,
+    /// Whether only the seed chose the kinds of faults, so that one without effect does not make the verdict unknown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub nemesis_optional: bool,
+    /// Whether the main phase is extended if a fault has not taken effect by its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub extensible: bool,
     /// The number of nodes.
     pub nodes: u16,
     /// The number of clients.

@@ -18,7 +18,8 @@ use workloads::{Settings, Workload, WorkloadInfo};
 pub fn workload(args: &TestArgs, system: &SystemSpec, rng: Rng) -> Result<(Workload, String), HarnessError> {
     let settings = Settings {
         rate: (args.rate > 0.0).then_some(args.rate),
-        time_limit: args.time_limit,
+        // The run ends the main phase.
+        time_limit: args.time_limit.saturating_add(crate::extension::RESERVE),
         ops: None,
         keys: args.keys,
         key_distribution: args.key_dist,
@@ -34,7 +35,7 @@ pub fn workload(args: &TestArgs, system: &SystemSpec, rng: Rng) -> Result<(Workl
     });
     let reached = found.and_then(|entry| {
         let claimed = documented_level(system, entry);
-        let level = args.expect.as_deref().map_or(claimed, Ok)?;
+        let level = entry.level(args.expect.as_deref().map_or(claimed, Ok)?)?;
         Ok((entry.workload(&settings, Some(level), rng)?, level.to_owned()))
     });
     reached.map_err(|why| HarnessError::new(format!("use the workload {name:?}"), why))

@@ -1,21 +1,23 @@
 //! Runs a test: deploys the cluster, executes the workload under faults, and checks the history.
 
+mod description;
+
 use crate::analyze::{self, Analysis, CheckSpec};
 use crate::args::{Target, TestArgs};
 use crate::branch::BranchPoints;
 use crate::exit::Exit;
+use crate::extension::Extension;
 use crate::faults::{self, PlannedFaults};
 use crate::github;
 use crate::observations::{self, Observations, Observer};
 use crate::online_check::OnlineCheck;
 use crate::operations::{self, Operations};
-use crate::passwords;
 use crate::progress::Progress;
 use crate::report;
 use crate::reproduce;
 use crate::results;
 use crate::run::{EndReason, Run, RunConfig};
-use crate::run_directory::{Host, NewDirectories, RunDirectory, TestFile};
+use crate::run_directory::{NewDirectories, RunDirectory, TestFile};
 use crate::setup;
 use crate::signals;
 use crate::swarm;
@@ -29,7 +31,6 @@ use history::{FaultKind, History, Rng, Time};
 use live::warden::Warden;
 use protocols::Bug;
 use std::fs;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -269,6 +270,15 @@ impl Test {
         Test { recorded_machine: Some(recorded), ..self }
     }
 
+    /// Makes the run treat faults without effect as the recorded run did.
+    #[must_use]
+    pub fn repeating(mut self, recorded: &TestFile) -> Test {
+        self.faults.extensible.take_if(|_| !recorded.extensible);
+        self.faults.optional = recorded.nemesis_optional;
+        self.faults.left_out.clone_from(&recorded.left_out);
+        self
+    }
+
     /// Makes the links `latest` point to this run, unless [`Test::unlinked`] was called.
     fn link_latest(&self) {
         if self.becomes_latest
@@ -486,6 +496,11 @@ impl Test {
         };
         let plan = std::mem::take(&mut self.faults.plan);
         let online_check = self.online_check();
+        let mut extension = self
+            .faults
+            .extensible
+            .clone()
+            .map(|specs| Extension::new(specs, self.system.reports_leader(), rng.split("extension")));
         let mut run = Run::new(
             self.cluster.as_mut(),
             &mut self.workload,
@@ -499,10 +514,11 @@ impl Test {
         if let Some(online_check) = &online_check {
             run = run.stop_main_on(Arc::clone(&online_check.violation_found));
         }
-        let run = run.branching_at(branch_points);
+        let run = run.branching_at(branch_points).extended_by(extension.as_mut());
         let run = if observed { run.observed_by(&mut observer) } else { run };
         let summary = run.run();
         progress.clear();
+        extension.map_or(Ok(()), |extension| extension.save(&self.run_directory))?;
         self.observations = observer.finish(self.cluster.take_messages());
         self.early_violation = online_check.and_then(OnlineCheck::finish);
         if let Some(early_violation) = &self.early_violation {
@@ -549,66 +565,6 @@ impl Test {
                 report::warn(&format!("--fail-fast has no effect: cannot check during the run: {error}"))
             })
             .ok()
-    }
-
-    /// Returns the arguments with every randomly chosen value filled in.
-    fn reproducible_args(&self) -> TestArgs {
-        let TestArgs { nemesis_file, plan, operations, swarm, .. } = &self.args;
-        // The original file may change or vanish; the copy stays with the run.
-        let kept =
-            |original: &Option<PathBuf>, name| original.as_ref().map(|_| self.run_directory.path.join(name));
-        // Faults that come from a file or a plan are read from there again.
-        let listed = nemesis_file.is_none() && plan.is_none();
-        TestArgs {
-            seed: Some(self.seed),
-            nodes: Some(self.nodes),
-            nemesis: listed.then(|| self.faults.nemesis.clone()),
-            nemesis_interval: Some(self.faults.interval),
-            swarm: *swarm && !listed,
-            plan: kept(plan, "plan.json"),
-            nemesis_file: kept(nemesis_file, NEMESIS_FILE),
-            operations: kept(operations, operations::FILE),
-            ..self.args.clone()
-        }
-    }
-
-    /// Returns the configuration of the run, as in `test.json`.
-    pub fn test_file(&self) -> TestFile {
-        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        TestFile {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
-            reproduce: passwords::hide(&reproduce::command(&self.reproducible_args())),
-            started: self.started.clone(),
-            system: self.system.name().to_owned(),
-            target: self.args.on.name(),
-            workload: self.workload.name.to_owned(),
-            expect: Some(self.level.clone()),
-            keys: self.args.keys,
-            key_dist: self.args.key_dist.map(|distribution| distribution.name().to_owned()),
-            ops_per_key: self.args.ops_per_key,
-            txn_length: self.args.txn_length,
-            lease_ms: self.args.lease.map(millis),
-            retry: self.args.retry,
-            nemesis: self.faults.kinds.clone(),
-            nemesis_list: self.faults.nemesis.clone(),
-            nemesis_file: self.args.nemesis_file.clone(),
-            plan_file: self.args.plan.clone(),
-            swarm: self.args.swarm,
-            missing: self.faults.missing.clone(),
-            nodes: self.nodes,
-            concurrency: self.concurrency,
-            rate: self.args.rate,
-            time_limit_ms: millis(self.args.time_limit),
-            nemesis_interval_ms: millis(self.faults.interval),
-            timeout_ms: millis(self.args.timeout()),
-            seed: self.seed,
-            bug: self.bug.map(|bug| bug.name().to_owned()),
-            black_box: self.args.black_box,
-            healing: !self.args.no_heal,
-            host: Host::here(),
-            vm: None,
-        }
     }
 }
 

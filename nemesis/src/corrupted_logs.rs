@@ -2,12 +2,13 @@
 
 use crate::selector::minority;
 use history::{Fault, FileCorruption, NodeId};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// The nodes with corrupted logs. A node that detects a corrupted log stays down for the rest of the run, so these
-/// nodes count for the whole run: once other faults are repaired, a quorum is left.
+/// nodes count for the whole run: once other faults are repaired, a quorum is left. Each has the number of faults that
+/// corrupted its log, or may still do so.
 #[derive(Debug, Default)]
-pub(crate) struct CorruptedLogs(BTreeSet<NodeId>);
+pub(crate) struct CorruptedLogs(BTreeMap<NodeId, u32>);
 
 impl CorruptedLogs {
     /// Returns the fault. If it is `damage:rot`, removes nodes from it until a quorum of `nodes`, the current members,
@@ -20,7 +21,13 @@ impl CorruptedLogs {
         match fault {
             Fault::Damage { nodes: mut victims, damage: damage @ FileCorruption::Rot { .. } } => {
                 let most = minority(nodes.len());
-                victims.retain(|node| self.0.contains(node) || self.0.len() < most && self.0.insert(*node));
+                victims.retain(|node| {
+                    let is_allowed = self.0.contains_key(node) || self.0.len() < most;
+                    if is_allowed {
+                        *self.0.entry(*node).or_default() += 1;
+                    }
+                    is_allowed
+                });
                 if victims.is_empty() {
                     return Err(format!(
                         "at most {most} of {} nodes may have corrupted logs in one run, to keep a quorum",
@@ -31,7 +38,7 @@ impl CorruptedLogs {
             }
             Fault::Members { join, leave } => {
                 let stays = |node: &&NodeId| !leave.contains(node);
-                let corrupted = self.0.iter().filter(|node| nodes.contains(node)).filter(stays).count();
+                let corrupted = self.0.keys().filter(|node| nodes.contains(node)).filter(stays).count();
                 let size = nodes.iter().filter(stays).count() + join.len();
                 if !leave.is_empty() && corrupted > minority(size) {
                     return Err(format!(
@@ -43,12 +50,23 @@ impl CorruptedLogs {
             fault => Ok(fault),
         }
     }
+
+    /// Records that the cluster has skipped a fault which [`CorruptedLogs::limit`] returned.
+    pub(crate) fn record_skipped(&mut self, fault: &Fault) {
+        if let Fault::Damage { nodes, damage: FileCorruption::Rot { .. } } = fault {
+            self.0.retain(|node, faults| {
+                *faults -= u32::from(nodes.contains(node));
+                *faults > 0
+            });
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use history::Rng;
+    use std::collections::BTreeSet;
 
     fn rot(nodes: &[u16]) -> Fault {
         let nodes = nodes.iter().copied().map(NodeId).collect();
@@ -105,6 +123,16 @@ mod tests {
         };
         assert!(!change(&[], &[4]), "two of four are not a minority");
         assert!(change(&[], &[1]) && change(&[6], &[4]) && change(&[6], &[]));
+        assert!(corrupted.limit(rot(&[3]), &nodes).is_err());
+    }
+
+    #[test]
+    fn a_skipped_corruption_does_not_count_but_an_earlier_one_of_the_same_node_does() {
+        let (nodes, mut corrupted) = (NodeId::all(3), CorruptedLogs::default());
+        assert!(corrupted.limit(rot(&[1]), &nodes).is_ok());
+        corrupted.record_skipped(&rot(&[1]));
+        assert!(corrupted.limit(rot(&[2]), &nodes).is_ok() && corrupted.limit(rot(&[2]), &nodes).is_ok());
+        corrupted.record_skipped(&rot(&[2]));
         assert!(corrupted.limit(rot(&[3]), &nodes).is_err());
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 /// # Errors
 /// If the text is not a duration, or is negative.
 pub fn duration(text: &str) -> Result<Duration, String> {
+    let text = text.trim();
     if let Ok(seconds) = text.parse::<f64>() {
         return Duration::try_from_secs_f64(seconds)
             .map_err(|_| format!("{text:?} is not a duration: seconds must be finite and not negative"));
@@ -19,8 +20,10 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         ));
     }
     // This also reads fractions such as 2.5s.
-    let span: jiff::SignedDuration =
-        text.parse().map_err(|_| format!("{text:?} is not a duration such as 30s, 500ms or 2m"))?;
+    let span: jiff::SignedDuration = text
+        .to_lowercase()
+        .parse()
+        .map_err(|_| format!("{text:?} is not a duration such as 30s, 500ms or 2m"))?;
     Duration::try_from(span).map_err(|_| format!("{text:?} is negative, which a duration cannot be"))
 }
 

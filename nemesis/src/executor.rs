@@ -116,6 +116,11 @@ impl PlanExecutor {
         (self.steps, self.rng) = (other.steps, other.rng);
     }
 
+    /// Adds steps that are due after all others. Their times count from [`PlanExecutor::start_time`].
+    pub fn append(&mut self, plan: Plan) {
+        self.steps.extend(PlanExecutor::new(plan, self.begin, self.rng.clone()).steps);
+    }
+
     /// Returns the time at which the next fault or repair is due; `Time::NEVER` if all others wait for an event, or if the
     /// plan has ended.
     pub fn next_due(&self) -> Time {
@@ -151,6 +156,11 @@ impl PlanExecutor {
             }
         }
         actions
+    }
+
+    /// Records that the cluster has skipped a fault, so that it does not count against the limit of corrupted logs.
+    pub fn record_skipped(&mut self, fault: &Fault) {
+        self.corrupted.record_skipped(fault);
     }
 
     /// Ends the plan, and discards the steps that were not due yet. Call it at the end of the main phase, in which

@@ -3,7 +3,7 @@
 use crate::check::check_link_fault;
 use crate::spec::variant_names;
 use crate::{DurationRange, FaultParameters, FaultSpec, FaultVariant, NemesisSpec, NumberRange, Selector};
-use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId};
+use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId, typed};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,9 +32,9 @@ struct FaultTable {
     variant: Option<String>,
     of: Option<Notation<Selector>>,
     when: Option<Notation<AwaitedEvent>>,
-    weight: Option<u32>,
+    weight: Option<Notation<u32>>,
     lasting: Option<Notation<DurationRange>>,
-    trouble: Option<LinkFault>,
+    trouble: Option<Notation<LinkFault>>,
     only: Option<MessageKind>,
     jump_ms: Option<Notation<NumberRange>>,
     rate_ppm: Option<Notation<NumberRange>>,
@@ -92,10 +92,10 @@ fn explained(error: &toml::de::Error) -> String {
 impl FaultTable {
     fn spec(self) -> Result<FaultSpec, String> {
         let Notation(kind) = self.kind;
-        let variant = self.variant.map(|name| variant_named(kind, &name)).transpose()?;
+        let variant = self.variant.map(|name| variant_named(kind, &typed::name(&name))).transpose()?;
         let range = |written: Option<Notation<NumberRange>>| written.map(|Notation(range)| range);
         let numbers = FaultParameters {
-            trouble: self.trouble,
+            trouble: self.trouble.map(|Notation(trouble)| trouble),
             only: self.only,
             jump_ms: range(self.jump_ms),
             rate_ppm: range(self.rate_ppm),
@@ -112,7 +112,7 @@ impl FaultTable {
             variant: variant.or(numbers.grudge.as_ref().map(|_| FaultVariant::Grudge)),
             of: self.of.map(|Notation(of)| of),
             when: self.when.map(|Notation(when)| when),
-            weight: self.weight.unwrap_or(1),
+            weight: self.weight.map_or(1, |Notation(weight)| weight),
             lasting: self.lasting.map(|Notation(span)| span),
             parameters: numbers,
         };
@@ -130,7 +130,7 @@ fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
 
 fn grudge(written: BTreeMap<String, Vec<Notation<NodeId>>>) -> Result<BTreeMap<NodeId, Vec<NodeId>>, String> {
     let row = |(receiver, senders): (String, Vec<Notation<NodeId>>)| {
-        Ok((receiver.parse()?, senders.into_iter().map(|Notation(node)| node).collect()))
+        Ok((typed::name(&receiver).parse()?, senders.into_iter().map(|Notation(node)| node).collect()))
     };
     written.into_iter().map(row).collect()
 }
@@ -209,6 +209,15 @@ fn text<'v>(value: &'v Value, what: &str) -> Result<&'v str, String> {
     value.as_str().ok_or_else(|| format!("{value} is not {what}"))
 }
 
+fn name(value: &Value, what: &str) -> Result<String, String> {
+    text(value, what).map(typed::name)
+}
+
+fn whole_number(value: &Value) -> Result<i64, String> {
+    let number = value.as_integer().or_else(|| value.as_float().and_then(typed::whole_float));
+    number.ok_or_else(|| format!("{value} is not a whole number"))
+}
+
 /// Reads one value, or a list of the lowest and the highest.
 fn low_and_high<T: Copy + PartialOrd>(
     value: &Value,
@@ -224,7 +233,23 @@ fn low_and_high<T: Copy + PartialOrd>(
 
 impl ReadNotation for Duration {
     fn read(value: &Value) -> Result<Duration, String> {
-        crate::duration(text(value, "a duration such as \"30s\"")?)
+        match value {
+            Value::Integer(_) | Value::Float(_) => crate::duration(&value.to_string()),
+            _ => crate::duration(text(value, "a duration such as \"30s\"")?),
+        }
+    }
+}
+
+impl ReadNotation for u32 {
+    fn read(value: &Value) -> Result<u32, String> {
+        u32::try_from(whole_number(value)?).map_err(|_| format!("{value} is not 0 to {}", u32::MAX))
+    }
+}
+
+impl ReadNotation for LinkFault {
+    fn read(value: &Value) -> Result<LinkFault, String> {
+        let value = serde_json::to_value(value).map(crate::typed_json::normalized);
+        value.and_then(serde_json::from_value).map_err(|error| error.to_string())
     }
 }
 
@@ -236,33 +261,31 @@ impl ReadNotation for DurationRange {
 
 impl ReadNotation for NumberRange {
     fn read(value: &Value) -> Result<NumberRange, String> {
-        let number =
-            |value: &Value| value.as_integer().ok_or_else(|| format!("{value} is not a whole number"));
-        low_and_high(value, number).map(|(low, high)| NumberRange { low, high })
+        low_and_high(value, whole_number).map(|(low, high)| NumberRange { low, high })
     }
 }
 
 impl ReadNotation for Selector {
     fn read(value: &Value) -> Result<Selector, String> {
-        text(value, "a selector such as \"primaries\" or \"n1+n3\"")?.parse()
+        name(value, "a selector such as \"primaries\" or \"n1+n3\"")?.parse()
     }
 }
 
 impl ReadNotation for NodeId {
     fn read(value: &Value) -> Result<NodeId, String> {
-        text(value, "a node such as \"n1\"")?.parse()
+        name(value, "a node such as \"n1\"")?.parse()
     }
 }
 
 impl ReadNotation for AwaitedEvent {
     fn read(value: &Value) -> Result<AwaitedEvent, String> {
-        text(value, "an event such as \"new-leader\"")?.parse()
+        name(value, "an event such as \"new-leader\"")?.parse()
     }
 }
 
 impl ReadNotation for FaultKind {
     fn read(value: &Value) -> Result<FaultKind, String> {
-        let name = text(value, "a kind of fault such as \"kill\"")?;
+        let name = name(value, "a kind of fault such as \"kill\"")?;
         FaultKind::ALL.into_iter().find(|kind| kind.name() == name).ok_or_else(|| {
             let names = FaultKind::ALL.map(FaultKind::name).join(", ");
             format!("unknown kind of fault {name:?}; known: {names}")
@@ -344,7 +367,7 @@ mod tests {
             ("kind = \"kill\"\nof = \"leaders\"", 3, "unknown selector \"leaders\""),
             ("kind = \"kill\"\nof = 1", 3, "1 is not a selector"),
             ("kind = \"kill\"\nwhen = \"noon\"", 3, "unknown event \"noon\""),
-            ("kind = \"kill\"\nweight = -1", 3, "expected u32"),
+            ("kind = \"kill\"\nweight = -1", 3, "-1 is not 0 to"),
             ("kind = \"kill\"\nweight = 0", 1, "weight 0"),
             ("kind = \"kill\"\nlasting = \"soon\"", 3, "\"soon\" is not a duration"),
             ("kind = \"kill\"\nlasting = [\"5s\", \"1s\"]", 3, "the highest value is below the lowest"),
@@ -378,7 +401,7 @@ mod tests {
         for (text, why) in [
             ("", "missing field `fault`"),
             ("fault = []", "the file has no [[fault]]"),
-            ("interval = 5\n[[fault]]\nkind = \"kill\"", "5 is not a duration such as \"30s\""),
+            ("interval = true\n[[fault]]\nkind = \"kill\"", "true is not a duration such as \"30s\""),
             ("[fault]\nkind = \"kill\"", "write [[fault]], with two brackets"),
             ("[[fault]]\nkind = \"packets\"\ntrouble = { loss = 0.1 }", "write 100 for 0.1"),
             ("pace = \"5s\"\n[[fault]]\nkind = \"kill\"", "unknown field `pace`"),
@@ -411,5 +434,14 @@ mod tests {
             "a drawn plan can be read like one written by hand"
         );
         assert_eq!(crate::Plan::read(example("json"), 5).unwrap().0.len(), 5);
+    }
+
+    #[test]
+    fn names_in_any_case_and_whole_floats_are_accepted() {
+        let typed = "interval = 2.5\n[[fault]]\nkind = \"Disk\"\nhow = \"SLOW\"\nof = \"Minority_Third\"\nweight = 2.0\n\
+                     delay_ms = [1.0, 1e2]\n[[fault]]\nkind = \"packets\"\nwhen = \"New Leader\"\ntrouble = { loss = 50.0 }";
+        let exact = "interval = \"2500ms\"\n[[fault]]\nkind = \"disk\"\nhow = \"slow\"\nof = \"minority-third\"\nweight = 2\n\
+                     delay_ms = [1, 100]\n[[fault]]\nkind = \"packets\"\nwhen = \"new-leader\"\ntrouble = { loss = 50 }";
+        assert_eq!(read(typed).unwrap(), read(exact).unwrap());
     }
 }

@@ -20,13 +20,14 @@ mod resolve;
 mod selector;
 mod spec;
 mod swarm;
+mod typed_json;
 
 pub use durations::{DurationRange, duration};
 pub use executor::{ClusterView, NemesisAction, PlanExecutor};
 pub use fault_variant::FaultVariant;
 pub use intent::{Intent, Selector, Shape, Turnover};
 pub use plan::{Plan, PlanStep};
-pub use planner::plan;
+pub use planner::{MAX_STEPS, limited_plan, plan};
 pub use resolve::{ResolveContext, Series, resolve};
 pub use spec::{FaultParameters, FaultSpec, NemesisSpec, NumberRange};
 pub use swarm::{swarm, swarm_interval, swarm_size};

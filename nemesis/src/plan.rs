@@ -1,5 +1,6 @@
 //! Plans: which intent is due when. A plan can be generated or written by hand.
 
+use crate::typed_json::{normalized, without_comments};
 use crate::{Intent, check::check};
 use history::{AwaitedEvent, Time};
 use serde::de::{Deserializer, Error as _};
@@ -53,8 +54,8 @@ impl PlanStep {
         };
         Ok(PlanStep {
             at: time(&at)?,
-            when: when.map(awaited_event).transpose()?,
-            intent: Intent::deserialize(intent).map_err(|error| error.to_string())?,
+            when: when.map(normalized).map(awaited_event).transpose()?,
+            intent: Intent::deserialize(normalized(intent)).map_err(|error| error.to_string())?,
         })
     }
 }
@@ -96,6 +97,7 @@ impl Plan {
     /// # Errors
     /// If the plan is invalid: with the number of the step, its line, and the reason.
     pub fn read(text: &str, nodes: u16) -> Result<Plan, String> {
+        let text = &without_comments(text)?;
         let list: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
         let mut steps: Vec<PlanStep> = Vec::new();
         for (index, raw) in list.iter().enumerate() {
@@ -238,5 +240,23 @@ mod tests {
         assert!(Plan::read(order, 3).unwrap_err().contains("earlier than the step before it"));
         assert!(Plan::read("[[1, {\"kill\": \"one\"}", 3).unwrap_err().contains("line 1 column"));
         assert!(Plan::read("{}", 3).unwrap_err().contains("expected a sequence"));
+    }
+
+    #[test]
+    fn a_plan_may_have_comments_names_in_any_case_and_whole_floats() {
+        let typed = r#"// lose a few packets
+            [ /* first
+                 step */
+              ["1S", "New-Leader", {"Packets": {"of": "Minority-Third", "trouble": {"loss": 50.0, "delay-ms": 1e2}}}],
+              # the name of a file stays as it is
+              [2.0, {"damage": {"of": {"these": [2.0,]}, "damage": {"flip-bit": {"file": "Log-A//1#"}}}}],
+            ]"#;
+        let exact = r#"[
+              ["1s", "new_leader", {"packets": {"of": "minority_third", "trouble": {"loss": 50, "delay_ms": 100}}}],
+              [2, {"damage": {"of": {"these": [2]}, "damage": {"flip_bit": {"file": "Log-A//1#"}}}}]]"#;
+        let plan = Plan::read(typed, 3).unwrap();
+        assert!(plan == Plan::read(exact, 3).unwrap() && format!("{plan:?}").contains("Log-A//1#"));
+        let error = Plan::read(&typed.replace("50.0", "50.5"), 3).unwrap_err();
+        assert!(error.starts_with("step 1 (line 4): ") && error.contains("50.5"), "{error}");
     }
 }

@@ -22,6 +22,27 @@ use std::time::Duration;
 ///
 /// A step that waits for an event is followed by a step that is likely to trigger that event.
 pub fn plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Plan {
+    draw_plan(specs, time_limit, rng, usize::MAX)
+}
+
+/// The largest number of steps in a plan that [`limited_plan`] draws.
+pub const MAX_STEPS: usize = 200_000;
+
+/// Draws a plan like [`plan`].
+///
+/// # Errors
+/// If it would have more than [`MAX_STEPS`] steps.
+pub fn limited_plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Result<Plan, String> {
+    // The last steps may be dropped because they are due after the end.
+    let plan = draw_plan(specs, time_limit, rng, MAX_STEPS + 2 * FaultKind::ALL.len());
+    match plan.0.len() {
+        ..=MAX_STEPS => Ok(plan),
+        _ => Err(format!("the plan would have more than {MAX_STEPS} faults and repairs")),
+    }
+}
+
+/// Draws a plan, but no further fault once it has more than `most` steps.
+fn draw_plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng, most: usize) -> Plan {
     let stop = specs.stop.unwrap_or(time_limit).min(time_limit);
     // There is at most one and a half intervals from one fault to the next, whether the planner waits for the next
     // fault or for the end of the last one; and less than one before the first and after the last.
@@ -37,6 +58,7 @@ pub fn plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Plan {
     let mut now = Time::ZERO + specs.start + planner.first_delay();
     while let Some((start, spec)) = planner.next(now)
         && start < last_start
+        && steps.len() <= most
     {
         now = start + planner.add(spec, start, &mut steps);
     }

@@ -38,6 +38,20 @@ pub struct Coverage {
     pub calls: Vec<CallKind>,
 }
 
+/// What to do if operations fail after the last fault.
+const NOT_RECOVERED: &str = " (the system did not recover: see the nodes' logs, and limit --nemesis to what it tolerates with this number of nodes)";
+
+/// Describes how most operations that did not succeed ended, of this kind or of any; `None` if all succeeded.
+fn commonest_failure(history: &History, kind: Option<CallKind>) -> Option<String> {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for op in history.ops().filter(|op| !op.outcome.is_ok() && kind.is_none_or(|kind| kind == op.call.kind()))
+    {
+        *counts.entry(op.outcome.to_string().chars().take(200).collect()).or_default() += 1;
+    }
+    let (failure, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+    Some(format!("{count} ended with {failure:?}"))
+}
+
 /// What the events of a run cover.
 #[derive(Default)]
 struct Summary {
@@ -159,7 +173,7 @@ impl Summary {
 
 impl Coverage {
     /// Returns the reasons why the run is no evidence, the most important first.
-    fn unknown_reasons(&self, summary: &Summary) -> Vec<String> {
+    fn unknown_reasons(&self, history: &History, summary: &Summary) -> Vec<String> {
         let mut unknown_reasons = Vec::new();
         if !summary.phases.contains(&Phase::Main) {
             unknown_reasons.push("the run never began: there is no main phase".to_owned());
@@ -169,21 +183,34 @@ impl Coverage {
             unknown_reasons
                 .push(format!("all {} nodes were down and were not started again", summary.nodes.len()));
         }
+        let remedy = |kind: Option<CallKind>| match commonest_failure(history, kind) {
+            Some(failure) => {
+                format!(" ({failure}: see the nodes' logs, and try `tribunal doctor` with the system)")
+            }
+            None => " (raise --time-limit or --rate)".to_owned(),
+        };
         match summary.count(Phase::Main) {
-            0 => unknown_reasons.push("nothing succeeded in the main phase".to_owned()),
+            0 => unknown_reasons.push(format!("nothing succeeded in the main phase{}", remedy(None))),
             few if few < MIN_SUCCESSES => unknown_reasons.push(format!(
-                "only {few} calls succeeded in the main phase; at least {MIN_SUCCESSES} are needed"
+                "only {few} calls succeeded in the main phase; at least {MIN_SUCCESSES} are needed{}",
+                remedy(None)
             )),
             _ => {}
         }
         for kind in self.calls.iter().filter(|kind| !summary.kinds.contains(kind)) {
-            unknown_reasons.push(format!("no {kind} operation succeeded"));
+            let remedy =
+                if summary.count(Phase::Main) < MIN_SUCCESSES { String::new() } else { remedy(Some(*kind)) };
+            unknown_reasons.push(format!("no {kind} operation succeeded{remedy}"));
         }
         for kind in
             self.planned.iter().filter(|kind| summary.faults.get(kind).is_none_or(|made| made[0] == 0))
         {
             let never = "it was never attempted; a longer --time-limit leaves time for more faults";
-            let why = summary.reasons.get(kind).map_or(never.to_owned(), String::clone);
+            let why = summary.reasons.get(kind).map_or(never.to_owned(), |why| {
+                format!(
+                    "{why}; aim it at other nodes or moments, or choose the faults without it with --nemesis"
+                )
+            });
             unknown_reasons.push(format!("{kind} was planned, but never confirmed to be in force ({why})"));
         }
         self.check_final_phase(summary, &mut unknown_reasons);
@@ -193,15 +220,16 @@ impl Coverage {
     fn check_final_phase(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
         let failed: Vec<_> = summary.final_keys.iter().filter(|(_, succeeded)| !**succeeded).collect();
         if !summary.phases.contains(&Phase::Done) {
-            unknown_reasons.push("the run ended early".to_owned());
+            unknown_reasons.push("the run ended early (let it finish)".to_owned());
         } else if !summary.phases.contains(&Phase::Final) {
             unknown_reasons.push("there was no final phase, so the final state was not read".to_owned());
         } else if summary.count(Phase::Final) == 0 {
-            unknown_reasons
-                .push("nothing succeeded in the final phase, so the final state was not read".to_owned());
+            unknown_reasons.push(format!(
+                "nothing succeeded in the final phase, so the final state was not read{NOT_RECOVERED}"
+            ));
         } else if let Some((key, _)) = failed.first() {
             unknown_reasons.push(format!(
-                "no operation succeeded in the final phase on {} of {} keys, such as {key}",
+                "no operation succeeded in the final phase on {} of {} keys, such as {key}{NOT_RECOVERED}",
                 failed.len(),
                 summary.final_keys.len()
             ));
@@ -216,7 +244,7 @@ impl Checker for Coverage {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let summary = Summary::of(history);
-        let mut unknown_reasons = self.unknown_reasons(&summary);
+        let mut unknown_reasons = self.unknown_reasons(history, &summary);
         unknown_reasons.extend(quiet_failures::unknown_reason(history));
         let (main, last) = (summary.count(Phase::Main), summary.count(Phase::Final));
         let mut report = match unknown_reasons.is_empty() {
@@ -331,6 +359,12 @@ mod tests {
     #[test]
     fn too_few_successes_are_unknown() {
         main().read(0, false).good_end().assert_unknown(&[], "nothing succeeded in the main phase");
+        let timeout = Outcome::Unknown(UnknownReason::Timeout);
+        main()
+            .read(0, false)
+            .read(1, false)
+            .good_end()
+            .assert_unknown(&[], &format!("2 ended with \"{timeout}\""));
         main().reads(9).good_end().assert_unknown(&[], "only 9 calls");
         assert_eq!(main().reads(10).read(3, false).good_end().checked(&[]).0, Verdict::Valid);
     }
@@ -342,7 +376,7 @@ mod tests {
         let report = coverage.check(&run.history, &Budget::default());
         assert_eq!(
             (report.verdict, report.summary.as_str()),
-            (Verdict::Unknown, "no cas operation succeeded")
+            (Verdict::Unknown, "no cas operation succeeded (raise --time-limit or --rate)")
         );
     }
 

@@ -47,7 +47,7 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
         unanswered += usize::from(is_unanswered(op.outcome));
     }
     (quiet >= MIN_OPERATIONS && 2 * unanswered > quiet)
-        .then(|| format!("{unanswered} of {quiet} operations had no answer although no fault was active"))
+        .then(|| format!("{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"))
 }
 
 fn is_unanswered(outcome: &Outcome) -> bool {
@@ -99,7 +99,7 @@ mod tests {
     fn unanswered_operations_are_doubtful_only_without_faults() {
         assert_eq!(
             unknown_reason(&run(16, None)),
-            Some("16 of 30 operations had no answer although no fault was active".to_owned())
+            Some("16 of 30 operations had no answer although no fault was active (raise --timeout or lower --rate)".to_owned())
         );
         assert_eq!(unknown_reason(&run(15, None)), None);
         let nodes = vec![NodeId(1)];

@@ -119,7 +119,7 @@ impl Search {
             seed: run.test.seed,
             nodes: run.test.nodes,
             clients: run.test.concurrency,
-            time: run.args.time_limit,
+            time: crate::extension::recorded_time_limit(run.args.time_limit, &history),
             operations: Operations::of(&history, run.test.concurrency),
             faults: Candidate::faults_of(&history),
         };

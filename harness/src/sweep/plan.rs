@@ -2,6 +2,7 @@
 
 use crate::args::{Args, SweepArgs};
 use crate::passwords;
+use crate::typed_args;
 use clap::Parser;
 use cluster::HarnessError;
 use history::formats::decode_text;
@@ -75,7 +76,9 @@ impl SweepPlan {
                     |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
                 let text = fs::read(path).map_err(|error| failed(error.to_string()))?;
                 let text = decode_text(&text).map_err(failed)?;
-                toml::from_str(&text).map_err(|error| failed(error.to_string()))?
+                let mut suite: Suite = toml::from_str(&text).map_err(|error| failed(error.to_string()))?;
+                suite.tests.iter_mut().for_each(Combination::normalize);
+                suite
             }
             None => Suite { seeds: args.seeds.clone(), tests: combinations(args)? },
         };
@@ -177,6 +180,13 @@ fn combinations(args: &SweepArgs) -> Result<Vec<Combination>, HarnessError> {
 }
 
 impl Combination {
+    /// Brings names and numbers into the form that they have after the command line was read.
+    fn normalize(&mut self) {
+        self.systems = typed_args::of_test(&self.systems);
+        self.bugs.iter_mut().for_each(|bug| *bug = history::typed::name(bug));
+        self.options = typed_args::of_test(&self.options);
+    }
+
     /// Returns the arguments of its tests without the seed.
     fn tests(&self) -> Vec<Vec<String>> {
         let choices = |flag: &str, values: &[String]| -> Vec<Vec<String>> {

@@ -47,7 +47,7 @@ fn five_processes_are_valid_under_faults() {
     let ended =
         run(&["test", "raft", "--on", "local", "--rate", "30", "--seed", "5", &plan, &time], store.path());
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    assert!(ended.out.contains("\nVALID\n"), "{}", ended.transcript());
+    assert!(ended.out.contains("\nVALID under "), "{}", ended.transcript());
     let history = history(store.path());
     for kind in faults {
         let installed =

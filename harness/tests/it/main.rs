@@ -14,6 +14,7 @@ mod containers;
 mod detected_bugs;
 mod disks;
 mod edges;
+mod false_alarms;
 mod fault_plan;
 mod faults;
 mod formats;

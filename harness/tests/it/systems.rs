@@ -135,7 +135,10 @@ fn soak_the_commands_of_the_documentation_test_the_example() {
         ended.out
     };
     let printed = run_in_shell(&commands.replace("test kv/kv.toml", "test kv/kv.toml --seed 1"));
-    assert!(printed.contains("\n  tribunal test kv/kv.toml\n") && printed.contains("\nVALID\n"), "{printed}");
+    assert!(
+        printed.contains("\n  tribunal test kv/kv.toml\n") && printed.contains("\nVALID under "),
+        "{printed}"
+    );
     // The printed command can be pasted, whatever the name of the directory is.
     let printed = run_in_shell("tribunal init 'my service/'");
     let command =

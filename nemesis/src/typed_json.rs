@@ -1,0 +1,36 @@
+//! JSON as people write it by hand: with comments and trailing commas, names in any case, and numbers such as `50.0`.
+
+use history::typed;
+use serde_json::Value;
+
+/// The fields whose values are not names of this crate: a file, a recorded fault, and kinds of messages.
+const VERBATIM: [&str; 4] = ["file", "fault", "only", "received"];
+
+/// Replaces comments and trailing commas by blanks, so that all else keeps its line and column.
+///
+/// # Errors
+/// If a comment is malformed.
+pub(crate) fn without_comments(text: &str) -> Result<String, String> {
+    let mut text = text.to_owned();
+    json_strip_comments::strip(&mut text).map_err(|_| "a comment must begin with //, /* or #".to_owned())?;
+    Ok(text)
+}
+
+/// Returns a value with its names and numbers as Tribunal writes them.
+pub(crate) fn normalized(value: Value) -> Value {
+    let name = |text: &str| typed::name(text).replace('-', "_");
+    let field = |(key, value): (String, Value)| {
+        let key = name(&key);
+        let value = if VERBATIM.contains(&key.as_str()) { value } else { normalized(value) };
+        (key, value)
+    };
+    match value {
+        Value::String(text) => Value::String(name(&text)),
+        Value::Number(number) if number.is_f64() => {
+            number.as_f64().and_then(typed::whole_float).map_or(Value::Number(number), Value::from)
+        }
+        Value::Array(items) => items.into_iter().map(normalized).collect(),
+        Value::Object(fields) => Value::Object(fields.into_iter().map(field).collect()),
+        other => other,
+    }
+}
