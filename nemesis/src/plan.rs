@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn a_plan_may_have_comments_names_in_any_case_and_whole_floats() {
         let typed = r#"// lose a few packets
-            [ /* first
+            [ /* the first — and only —
                  step */
               ["1S", "New-Leader", {"Packets": {"of": "Minority-Third", "trouble": {"loss": 50.0, "delay-ms": 1e2}}}],
               # the name of a file stays as it is

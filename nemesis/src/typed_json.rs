@@ -11,9 +11,12 @@ const VERBATIM: [&str; 4] = ["file", "fault", "only", "received"];
 /// # Errors
 /// If a comment is malformed.
 pub(crate) fn without_comments(text: &str) -> Result<String, String> {
-    let mut text = text.to_owned();
-    json_strip_comments::strip(&mut text).map_err(|_| "a comment must begin with //, /* or #".to_owned())?;
-    Ok(text)
+    let mut blanked = text.to_owned();
+    json_strip_comments::strip(&mut blanked)
+        .map_err(|_| "a comment must begin with //, /* or #".to_owned())?;
+    // The library also blanks the line ends within comments.
+    let bytes = blanked.bytes().zip(text.bytes()).map(|(new, old)| if old == b'\n' { old } else { new });
+    String::from_utf8(bytes.collect()).map_err(|error| error.to_string())
 }
 
 /// Returns a value with its names and numbers as Tribunal writes them.
