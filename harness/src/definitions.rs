@@ -8,7 +8,7 @@ use cluster::HarnessError;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
-use systems::SHIPPED_DEFINITIONS;
+use systems::{SHIPPED_DEFINITIONS, SystemSpec};
 
 /// The example that `tribunal init` writes: a working service, its definition and its client.
 const EXAMPLE: [(&str, &str); 3] = [
@@ -17,17 +17,20 @@ const EXAMPLE: [(&str, &str); 3] = [
     ("client.py", include_str!("../../targets/systems/examples/kv/client.py")),
 ];
 
-/// Prints the definition of a system. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
+/// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
-    if let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| shipped == name) {
-        report::print(text);
-        return Exit::Valid;
-    }
     let known = || SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name);
-    let why = match protocols::catalog::lookup(name) {
-        Some(_) => "it is a protocol of the reference node, which has no definition".to_owned(),
-        None => format!("there is no such system{}", suggest::hint(name, known())),
+    let why = match systems::find(name) {
+        Ok(SystemSpec::Defined(definition)) => {
+            report::print(&definition.source);
+            return Exit::Valid;
+        }
+        Ok(SystemSpec::Protocol(_)) => {
+            "it is a protocol of the reference node, which has no definition".to_owned()
+        }
+        Err(error) if systems::names_file(name) => return report::fail(&error, Exit::Usage),
+        Err(_) => format!("there is no such system{}", suggest::hint(name, known())),
     };
     let error = HarnessError::new(format!("show the definition of {name}"), why);
     let names: Vec<&str> = known().collect();

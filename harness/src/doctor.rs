@@ -183,6 +183,8 @@ fn examine_hosts(args: &DoctorArgs, page: &mut String) -> bool {
             false
         }
         Ok((spares, rows)) => {
+            let is_usable = |host: &str| rows.iter().any(|row| row.host == host && row.able.is_ok());
+            let are_usable = rows.iter().all(|row| is_usable(&row.host));
             for mut row in rows {
                 if row.fault == FaultKind::Members && spares == 0 && row.able.is_ok() {
                     row.able = Err(NEEDS_SPARES.to_owned());
@@ -193,7 +195,7 @@ fn examine_hosts(args: &DoctorArgs, page: &mut String) -> bool {
                 };
                 let _ = writeln!(page, "ssh {:10} {:10} {supported:7} {why}", row.host, row.fault.name());
             }
-            true
+            are_usable
         }
     }
 }

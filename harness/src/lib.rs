@@ -26,6 +26,7 @@ pub mod fault_results;
 mod faults;
 mod generate;
 mod github;
+mod guarantees;
 mod history_file;
 mod junit;
 mod list;

@@ -2,6 +2,7 @@
 
 use crate::args::{EngineArgs, Target, TestArgs, TxnLength};
 use crate::faults;
+use crate::guarantees;
 use crate::suggest;
 use crate::target;
 use cluster::{Abilities, HarnessError};
@@ -51,6 +52,9 @@ pub fn system(args: &TestArgs) -> Result<SystemSpec, HarnessError> {
         HarnessError { why: error.why + &hint, ..error }
     })?;
     let system = system.with_options(&args.set, &args.client_option)?;
+    if let SystemSpec::Defined(definition) = &system {
+        guarantees::check(definition)?;
+    }
     if matches!(system, SystemSpec::Defined(_)) && args.on == Target::Sim {
         let why = format!("the simulator runs only protocols of the reference node, not {}", system.name());
         return Err(HarnessError::new("use --on sim", why).advise("Use --on netns or --on local."));
@@ -63,8 +67,7 @@ fn default_workload(system: &SystemSpec) -> &str {
     let first = match system {
         SystemSpec::Protocol(entry) => workloads::default_workload(entry.serves).map(|entry| entry.name),
         SystemSpec::Defined(definition) => {
-            let documented = &definition.guarantees.workloads;
-            workloads::WORKLOADS.iter().map(|entry| entry.name).find(|name| documented.contains_key(*name))
+            guarantees::of(definition).ok().and_then(|all| Some(all.first()?.0.name))
         }
     };
     first.unwrap_or("register")
@@ -77,22 +80,18 @@ fn default_workload(system: &SystemSpec) -> &str {
 pub fn documented_level<'a>(system: &'a SystemSpec, workload: &WorkloadInfo) -> Result<&'a str, String> {
     let level = match system {
         SystemSpec::Protocol(entry) => workload.strongest_level(entry.guarantees),
-        SystemSpec::Defined(definition) => {
-            definition.guarantees.workloads.get(workload.name).map(String::as_str)
-        }
+        SystemSpec::Defined(definition) => guarantees::of(definition)?
+            .iter()
+            .find(|(it, _)| it.name == workload.name)
+            .map(|(_, level)| *level),
     };
     level.ok_or_else(|| match system {
         SystemSpec::Protocol(entry) => {
             format!("{} documents no guarantee that this workload checks; use --expect", entry.name)
         }
         SystemSpec::Defined(definition) => {
-            let mut names = definition.guarantees.workloads.keys();
-            let misspelt = names.find(|name| workloads::lookup(name).is_err());
-            let misspelt = misspelt.map(|name| format!(" ({name:?} is not a workload)")).unwrap_or_default();
             let name = &definition.name;
-            format!(
-                "[guarantees] of {name} names no consistency model for it{misspelt}; add one, or use --expect"
-            )
+            format!("[guarantees] of {name} names no consistency model for it; add one, or use --expect")
         }
     })
 }
@@ -191,14 +190,24 @@ pub fn check_calls(
     }
 }
 
+/// Refuses a cluster without nodes or with more than 99.
+///
+/// # Errors
+/// If the number is out of range.
+pub fn check_nodes(nodes: u16) -> Result<(), HarnessError> {
+    if (1..=99).contains(&nodes) {
+        Ok(())
+    } else {
+        Err(invalid_flag("--nodes", nodes, "a cluster has 1 to 99 nodes"))
+    }
+}
+
 /// Refuses a cluster without nodes or with more than 99, a negative or infinite rate, and a timeout of zero.
 ///
 /// # Errors
 /// If one of them is out of range.
 pub fn check_numbers(args: &TestArgs, nodes: u16) -> Result<(), HarnessError> {
-    if !(1..=99).contains(&nodes) {
-        return Err(invalid_flag("--nodes", nodes, "a cluster has 1 to 99 nodes"));
-    }
+    check_nodes(nodes)?;
     if !(args.rate >= 0.0 && args.rate.is_finite()) {
         return Err(invalid_flag(
             "--rate",

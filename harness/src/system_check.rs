@@ -2,22 +2,26 @@
 
 use crate::args::{DoctorArgs, Target};
 use crate::exit::Exit;
+use crate::faults;
+use crate::guarantees;
+use crate::passwords;
 use crate::report;
 use crate::setup;
 use crate::target::{self, Deployment};
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::{
-    Call, CallKind, Fault, FaultKind, Injection, Key, Mop, NodeId, Outcome, ProcessId, Rng, Value,
-};
+use history::{Call, Fault, FaultKind, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng, Value};
 use std::time::{Duration, Instant};
 use systems::SystemSpec;
+use workloads::WorkloadInfo;
 
 /// How long an operation may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// A value that no register holds.
+const NEVER_WRITTEN: Value = Value(9);
 /// How long a membership change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Starts a cluster of the system, lets one client execute an operation of each documented workload, and prints what
+/// Starts a cluster of the system, lets one client execute the operations of each documented workload, and prints what
 /// works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
 pub fn check(name: &str, args: &DoctorArgs) -> Exit {
     match try_out(name, args) {
@@ -27,13 +31,19 @@ pub fn check(name: &str, args: &DoctorArgs) -> Exit {
 }
 
 fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
-    let system = systems::find(name)?;
+    let mut system = systems::find(name)?;
+    // As in a repeated run. Client programs have no options.
+    if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())
+        && let Ok(password) = passwords::client_option("password=…")
+    {
+        system = system.with_options(&[], &[password])?;
+    }
     let SystemSpec::Defined(definition) = &system else {
         let why = "it is a protocol of the reference node, which has no definition";
         return Err(HarnessError::new(format!("try the definition of {name}"), why)
             .advise(format!("Use `tribunal test {name}`, or `tribunal doctor` without a system.")));
     };
-    step("definition", "valid");
+    let guarantees = guarantees::check(definition)?;
     if args.on == Some(Target::Vm) {
         let why = "systems are tried without a virtual machine";
         return Err(
@@ -46,6 +56,7 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
         true => args.nodes.unwrap_or(definition.nodes),
         false => setup::number_of_containers(&engine, args.nodes)?,
     };
+    setup::check_nodes(nodes)?;
     let spares = match target {
         _ if definition.members.is_none() || !engine.containers.is_empty() => 0,
         Target::Ssh => target::spare_hosts(&args.ssh, nodes)?.min(1),
@@ -71,21 +82,51 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
         home: directory.path().to_owned(),
     };
     let mut cluster = deployment.prepare()?;
+    faults::tolerated_faults(&system, &cluster.abilities())?;
+    step("definition", "valid");
     let begin = Instant::now();
+    cluster.expect_clients(1);
     cluster.start()?;
     let nodes = cluster.nodes();
     let seconds = begin.elapsed().as_secs_f64();
     step("cluster", &format!("{} nodes on {} after {seconds:.1} s", nodes.len(), target.name()));
-    for (number, workload) in definition.guarantees.workloads.keys().enumerate() {
-        let entry = workloads::lookup(workload).map_err(|why| {
-            HarnessError::new(format!("try the workload {workload:?} in [guarantees] of {name}"), why)
-        })?;
-        let Some(call) = entry.calls.iter().find_map(|kind| sample(*kind)) else { continue };
-        let outcome = execute(cluster.as_mut(), ProcessId(number as u32), &nodes, &call)?;
-        step(workload, &format!("{call}: {outcome}"));
+    for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
+        try_workload(cluster.as_mut(), workload, key)?;
     }
     change_members(cluster.as_mut())?;
     cluster.stop()
+}
+
+/// Executes each kind of operation of a workload on this key.
+fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) -> Result<(), HarnessError> {
+    let (nodes, mut token) = (cluster.nodes(), 0);
+    let mut untried = workload.calls.to_vec();
+    for call in samples(key).into_iter().filter(|call| workload.calls.contains(&call.kind())) {
+        let call = if let Call::Guarded { key, value, .. } = call {
+            Call::Guarded { key, value, token }
+        } else {
+            call
+        };
+        let outcome = execute(cluster, &nodes, &call)?;
+        if let Outcome::Ok(Reply::Held(Some(held))) = outcome {
+            token = held;
+        }
+        let must_fail = matches!(call, Call::Cas { expected: Some(NEVER_WRITTEN), .. });
+        if outcome.is_ok() == must_fail {
+            let why = if must_fail {
+                "it succeeded, but the register had another value".to_owned()
+            } else {
+                outcome.to_string()
+            };
+            return Err(HarnessError::new(format!("execute {call}"), why));
+        }
+        step(workload.name, &format!("{call}: {outcome}"));
+        untried.retain(|kind| *kind != call.kind());
+    }
+    for kind in untried {
+        step(workload.name, &format!("{kind}: not tried, because it makes no sense alone"));
+    }
+    Ok(())
 }
 
 /// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.
@@ -114,17 +155,12 @@ fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
     Ok(())
 }
 
-/// Executes an operation on the first node that accepts it.
-fn execute(
-    cluster: &mut dyn Cluster,
-    process: ProcessId,
-    nodes: &[NodeId],
-    call: &Call,
-) -> Result<Outcome, HarnessError> {
+/// Executes an operation on the first node that accepts it. If none does, returns the last failure.
+fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<Outcome, HarnessError> {
     let mut last = None;
     for node in nodes {
         let doing = || format!("execute {call} on {node}");
-        cluster.invoke(process, *node, call.clone(), TIMEOUT)?;
+        cluster.invoke(ProcessId(0), *node, call.clone(), TIMEOUT)?;
         let until = cluster.now() + 2 * TIMEOUT;
         while let Some(event) = cluster.next(until)? {
             match event {
@@ -148,26 +184,34 @@ fn execute(
             None => return Err(HarnessError::new(doing(), "the node did not respond")),
         }
     }
-    match last {
-        Some(outcome) if outcome.is_ok() => Ok(outcome),
-        Some(outcome) => Err(HarnessError::new(format!("execute {call}"), outcome)),
-        None => Err(HarnessError::new(format!("execute {call}"), "the cluster has no node")),
-    }
+    last.ok_or_else(|| HarnessError::new(format!("execute {call}"), "the cluster has no node"))
 }
 
-/// Returns a harmless operation of this kind; `None` if it makes no sense alone.
-fn sample(kind: CallKind) -> Option<Call> {
-    let (key, value) = (Key(0), Value(1));
-    Some(match kind {
-        CallKind::Write => Call::Write { key, value },
-        CallKind::Add => Call::Add { key: Key(1), value },
-        CallKind::Append => Call::Append { key: Key(2), value },
-        CallKind::Increment => Call::Increment { key: Key(3), by: 1 },
-        CallKind::Enqueue => Call::Enqueue { key: Key(4), value },
-        CallKind::NextId => Call::NextId { key: Key(5) },
-        CallKind::Txn => Call::Txn { mops: vec![Mop::Read { key: Key(6) }] },
-        _ => return None,
-    })
+/// Returns an operation of each kind that needs no other client, in an order in which all but one can succeed.
+fn samples(key: Key) -> Vec<Call> {
+    let value = Value(1);
+    vec![
+        Call::Write { key, value },
+        Call::Cas { key, expected: Some(value), new: Value(2) },
+        Call::Cas { key, expected: Some(NEVER_WRITTEN), new: Value(3) },
+        Call::Acquire { key, lease_ms: Some(10_000) },
+        Call::Guarded { key, value, token: 0 },
+        Call::Release { key },
+        Call::Read { key },
+        Call::Add { key, value },
+        Call::Append { key, value },
+        Call::Contains { key, value },
+        Call::Elements { key },
+        Call::Remove { key, value },
+        Call::Increment { key, by: 1 },
+        Call::Count { key },
+        Call::Enqueue { key, value },
+        Call::Dequeue { key },
+        Call::Drain { key },
+        Call::NextId { key },
+        Call::Txn { mops: vec![Mop::Read { key }] },
+        Call::Balances,
+    ]
 }
 
 fn step(name: &str, result: &str) {

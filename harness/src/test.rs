@@ -482,6 +482,7 @@ impl Test {
         if let Some(read) = self.workload.first_read() {
             self.cluster.require_empty(read);
         }
+        self.cluster.expect_clients(self.concurrency);
         self.cluster.start().inspect_err(|_| progress.clear())?;
         self.link_latest();
         let mut observer = Observer::of(&self.run_directory.path, self.args.on != Target::Sim);

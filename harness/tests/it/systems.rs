@@ -178,10 +178,27 @@ fn the_reason_is_printed_if_a_repeated_or_compared_cluster_does_not_start() {
 #[ignore = "real: needs python3"]
 fn clients_may_start_slowly() {
     let example = Example::new();
-    // Longer than an operation may take.
-    example.change("\"python3\", \"client.py\"", "\"sh\", \"-c\", \"sleep 3; exec python3 client.py $0\"");
-    let ended = example.test(&["--nemesis", "none", "--timeout", "1s"]);
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    // Longer than the whole main phase.
+    let slowly = "echo >> starts; sleep 3; exec python3 client.py $0";
+    example.change("\"python3\", \"client.py\"", &format!("\"sh\", \"-c\", {slowly:?}"));
+    example.change("[client]", "[cluster]\nstart_seconds = 300\n\n[client]");
+    // Some operations have an unknown outcome.
+    example.edit(
+        "client.py",
+        "    if f == \"cas\":",
+        "    if f == \"cas\" and key % 3 == 0:\n        raise OSError(\"lost\")\n    if f == \"cas\":",
+    );
+    let definition = example.path("kv/kv.toml").display().to_string();
+    let options = "--on local --nemesis none --time-limit 2s --timeout 60s --concurrency 4".split(' ');
+    let ended = run(&["test", &definition].into_iter().chain(options).collect::<Vec<_>>(), &example.store());
+    assert!(matches!(ended.code, Some(0 | 2)), "{}", ended.transcript());
+    let history = fs::read_to_string(example.store().join("latest/history.jsonl")).unwrap();
+    assert!(
+        history.contains("\"ok\"") && !history.contains("starting") && !history.contains("unreachable"),
+        "{history}"
+    );
+    assert_eq!(fs::read(example.path("kv/starts")).unwrap().len(), 4, "one program for each client");
+    assert_eq!(left_behind(&example.path("")), Vec::<String>::new());
 }
 
 #[test]

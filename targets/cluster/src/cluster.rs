@@ -109,6 +109,9 @@ pub trait Cluster {
     /// `read` finds nothing in an empty system.
     fn require_empty(&mut self, _read: Call) {}
 
+    /// Makes [`Cluster::start`] get this many clients ready, so that a slow start of theirs takes no time from the workload.
+    fn expect_clients(&mut self, _clients: u32) {}
+
     /// Makes the cluster measure what its nodes use, as far as that costs them time. Call this before [`Cluster::start`].
     fn measure_resources(&mut self) {}
 

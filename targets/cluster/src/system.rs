@@ -36,7 +36,7 @@ pub trait System: Send + Sync {
     fn addresses(&self, config: &NodeConfig) -> std::io::Result<Option<Addresses>>;
 
     /// Opens a connection of the client `process` to `node`, which serves clients at `address`. If this fails or takes too
-    /// long, no call was sent.
+    /// long, no call was sent. `PermissionDenied` with a text of its own means that the node has refused the login.
     fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting;
 
     /// Prepares the cluster once all nodes serve clients, for example by creating tables. `nodes` are the nodes with their
@@ -46,6 +46,12 @@ pub trait System: Send + Sync {
     /// The reason, if the system refuses.
     fn prepare(&self, _nodes: Vec<(NodeId, SocketAddr)>) -> BoxFuture<Result<(), String>> {
         Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Gets clients ready after [`System::prepare`], if that takes longer than opening a connection, as for client programs.
+    /// `nodes` are the nodes with their addresses for clients and their numbers of clients.
+    fn start_clients(&self, _nodes: Vec<(NodeId, SocketAddr, usize)>) -> BoxFuture<()> {
+        Box::pin(std::future::ready(()))
     }
 
     /// Returns whether nodes report in [`NodeStatus::primary`] which of them is the leader.
@@ -127,6 +133,12 @@ pub trait Client: Send {
     /// first reads and then writes returns false while it reads. The caller closes the connection.
     fn may_have_effect(&self) -> bool {
         true
+    }
+
+    /// Returns why a call whose future was dropped without an outcome was never sent, if the reason lies in the client and not
+    /// in the node. The connection can then be used for another call.
+    fn why_unsent(&self) -> Option<String> {
+        None
     }
 
     /// Returns whether the connection can be used for another call. If not, for example because the server has closed it or a

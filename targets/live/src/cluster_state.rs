@@ -168,8 +168,8 @@ impl ClusterState {
         let too_late = |_| {
             let limit = limit.as_secs();
             Err(format!(
-                "requests such as creating tables did not finish within {limit} s; a higher `start_seconds` in the system's \
-                 definition allows more time"
+                "creating tables, or the setup of a client program, did not finish within {limit} s; a higher `start_seconds` \
+                 in the system's definition allows more time"
             ))
         };
         let prepared = timeout(limit, prepare).await.unwrap_or_else(too_late);

@@ -51,6 +51,8 @@ pub struct LiveCluster<G> {
     thread_delays: Option<Duration>,
     /// A read that finds nothing in an empty system; `None` if it need not be empty.
     first_read: Option<Call>,
+    /// The number of clients to get ready during the start.
+    clients: u32,
     running: Option<Running>,
 }
 
@@ -100,6 +102,7 @@ impl<G> LiveCluster<G> {
             checks_faults: true,
             thread_delays: None,
             first_read: None,
+            clients: 0,
             running: None,
         }
     }
@@ -297,11 +300,13 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             thread_delays: None,
         });
         let mounted = if lossy { starting.mount_disks() } else { Ok(()) };
-        let first_read = self.first_read.take();
+        let (first_read, clients) = (self.first_read.take(), self.clients);
         // On a thread of the runtime, because this one may be in another network namespace than the nodes.
         let started = running.runtime.spawn(async move {
             mounted?;
-            starting.start(first_read).await
+            starting.start(first_read).await?;
+            worker::start_clients(&starting, clients).await;
+            Ok(())
         });
         let started = running.runtime.block_on(started);
         let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
@@ -411,6 +416,10 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn require_empty(&mut self, read: Call) {
         self.first_read = Some(read);
+    }
+
+    fn expect_clients(&mut self, clients: u32) {
+        self.clients = clients;
     }
 
     fn measure_resources(&mut self) {

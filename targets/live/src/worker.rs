@@ -5,11 +5,12 @@ use cluster::{Client, ClusterEvent, Redirect};
 use history::{Call, CallId, FailReason, NodeId, Outcome, ProcessId, UnknownReason};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// How long a client waits before it reports that a call was rejected. Without it, clients would send a hundred
 /// thousand requests a second to a cluster without a leader.
@@ -33,6 +34,24 @@ type ProcessAddress = (SocketAddr, Pid);
 struct Connections {
     cluster: Arc<ClusterState>,
     open: BTreeMap<NodeId, (ProcessAddress, Box<dyn Client>)>,
+}
+
+/// Gets this many clients ready. They are spread over the members in turn, and each member gets at least one.
+pub async fn start_clients(cluster: &ClusterState, clients: u32) {
+    let members = cluster.members.roster(|roster| roster.members());
+    let share = |(at, id): (usize, &NodeId)| {
+        let count = (clients as usize).saturating_sub(at).div_ceil(members.len());
+        Some((*id, cluster.nodes.get(id)?.endpoint()?.0, count.max(1)))
+    };
+    let nodes = members.iter().enumerate().filter_map(share).filter(|_| clients > 0).collect();
+    let limit = cluster.system.start_timeout();
+    if timeout(limit, cluster.system.start_clients(nodes)).await.is_err() {
+        tracing::warn!(
+            "some client programs are still starting after {} s, and the run begins without them; a higher \
+             `start_seconds` in the system's definition allows more time",
+            limit.as_secs()
+        );
+    }
 }
 
 /// Runs the client `process`: makes the calls that arrive on `jobs` one after the other, and reports each outcome as an
@@ -81,17 +100,27 @@ impl Connections {
     }
 
     async fn call_node(&mut self, node: NodeId, call_id: CallId, call: &Call, deadline: Instant) -> Outcome {
-        let Some((address, _)) = self.connect(call_id.process, node, deadline).await else {
-            return Outcome::Fail(FailReason::Unreachable);
+        let address = match self.connect(call_id.process, node, deadline).await {
+            Ok((address, _)) => address,
+            Err(error)
+                if error.kind() == io::ErrorKind::PermissionDenied && error.raw_os_error().is_none() =>
+            {
+                sleep_until(deadline.min(Instant::now() + REJECTED_DELAY)).await;
+                return Outcome::Fail(FailReason::Other(error.to_string()));
+            }
+            Err(_) => return Outcome::Fail(FailReason::Unreachable),
         };
         let Some((_, client)) = self.open.get_mut(&node) else {
             return Outcome::Fail(FailReason::Unreachable);
         };
         let answered = timeout_at(deadline, client.call(call_id, call)).await;
-        let outcome = match answered {
+        let outcome = match answered.map_err(|_| client.why_unsent()) {
             Ok(outcome) => outcome,
-            Err(_) if call.is_read() || client.may_have_effect() => Outcome::Unknown(UnknownReason::Timeout),
-            Err(_) => Outcome::Fail(FailReason::Unreachable),
+            Err(Some(why)) => Outcome::Fail(FailReason::Other(why)),
+            Err(None) if call.is_read() || client.may_have_effect() => {
+                Outcome::Unknown(UnknownReason::Timeout)
+            }
+            Err(None) => Outcome::Fail(FailReason::Unreachable),
         };
         let is_lost = outcome.is_unknown() || matches!(outcome, Outcome::Fail(FailReason::Unreachable));
         if is_lost || !client.is_usable() {
@@ -101,19 +130,23 @@ impl Connections {
         outcome
     }
 
-    /// Ensures that the client `process` has a connection to the node's current process. If this returns `None`, nothing was
-    /// sent.
-    async fn connect(&mut self, process: ProcessId, id: NodeId, deadline: Instant) -> Option<ProcessAddress> {
+    /// Ensures that the client `process` has a connection to the node's current process. If this fails, nothing was sent.
+    async fn connect(
+        &mut self,
+        process: ProcessId,
+        id: NodeId,
+        deadline: Instant,
+    ) -> io::Result<ProcessAddress> {
         let endpoint = self.cluster.nodes.get(&id).and_then(|node| node.endpoint());
         // A server may close a connection that was idle for some seconds.
         let open = self.open.get(&id).filter(|(_, client)| client.is_usable()).map(|(endpoint, _)| *endpoint);
-        if open.is_some() && open == endpoint {
-            return endpoint;
+        if let Some(open) = open.filter(|_| open == endpoint) {
+            return Ok(open);
         }
         self.open.remove(&id);
-        let connecting = self.cluster.system.connect(process, id, endpoint?.0);
-        let client = timeout_at(deadline, connecting).await.ok()?.ok()?;
-        self.open.insert(id, (endpoint?, client));
-        endpoint
+        let endpoint = endpoint.ok_or(io::ErrorKind::NotConnected)?;
+        let client = timeout_at(deadline, self.cluster.system.connect(process, id, endpoint.0)).await??;
+        self.open.insert(id, (endpoint, client));
+        Ok(endpoint)
     }
 }

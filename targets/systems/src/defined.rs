@@ -166,6 +166,11 @@ impl System for DefinedSystem {
         self.driver.prepare(endpoints.collect())
     }
 
+    fn start_clients(&self, nodes: Vec<(NodeId, SocketAddr, usize)>) -> BoxFuture<()> {
+        let endpoint = |(node, address, clients)| Some((self.endpoint(node, address)?, clients));
+        self.driver.start_clients(nodes.into_iter().filter_map(endpoint).collect())
+    }
+
     fn has_leader(&self) -> bool {
         self.definition.cluster.leader.is_some()
     }

@@ -2,6 +2,7 @@
 //! `docs/reference/definitions.md` describes the format.
 
 use crate::supervisor::Probe;
+use crate::typed;
 use crate::variables::Variables;
 use cluster::HarnessError;
 use nix::sys::signal::Signal;
@@ -31,7 +32,7 @@ pub struct Definition {
     #[serde(default)]
     pub about: String,
     /// The number of nodes in a test, unless the command line sets another one.
-    #[serde(default = "three")]
+    #[serde(default = "three", deserialize_with = "typed::number")]
     pub nodes: u16,
     /// The container image with the system's programs, unless `--image` names another one; `None` if there is no default.
     pub image: Option<String>,
@@ -78,7 +79,7 @@ pub struct Process {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restart: Vec<String>,
     /// The signal for a graceful stop, such as `INT`; `None` for `TERM`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "typed::signal")]
     pub stop: Option<String>,
     /// The environment variables to set for the process.
     #[serde(default)]
@@ -87,7 +88,7 @@ pub struct Process {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// The ports on which the process listens, by name. They are the same on all nodes, which have different IP addresses.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "typed::ports")]
     pub ports: BTreeMap<String, u16>,
     /// Files to write into the node's directory before its first start: their names and texts.
     #[serde(default)]
@@ -104,6 +105,7 @@ pub struct ClusterDefinition {
     /// The check that succeeds on a node while it is the leader. Without it, no fault can select the leader.
     pub leader: Option<Probe>,
     /// The time limit for the start of a node, in seconds; 30 if not set.
+    #[serde(default, deserialize_with = "typed::optional_number")]
     pub start_seconds: Option<u64>,
 }
 
@@ -113,7 +115,7 @@ pub struct ClusterDefinition {
 #[serde(deny_unknown_fields)]
 pub struct MembersDefinition {
     /// The system with an interface for administrators that Tribunal knows; `None` if there are commands.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "typed::optional_name")]
     pub driver: Option<MembersDriver>,
     /// The URL at which other members reach the node `node`; only for the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -177,6 +179,7 @@ impl MembersDefinition {
 #[derive(Debug, Clone, Deserialize)]
 pub struct ClientDefinition {
     /// The name of the driver, such as `postgres`; `None` if `command` is set.
+    #[serde(default, deserialize_with = "typed::optional_name")]
     pub driver: Option<String>,
     /// The command that starts a client program of the user; `None` if `driver` is set.
     pub command: Option<Vec<String>>,
@@ -195,7 +198,7 @@ pub struct Guarantees {
     #[serde(default)]
     pub faults: Vec<String>,
     /// The consistency model to check, for each workload that the system supports: `register` → `linearizable`.
-    #[serde(flatten)]
+    #[serde(flatten, deserialize_with = "typed::levels")]
     pub workloads: BTreeMap<String, String>,
 }
 
@@ -272,6 +275,9 @@ impl Definition {
         if self.processes.is_empty() {
             return Err("there is no [[process]]; each process of a node needs one".to_owned());
         }
+        if !(1..=99).contains(&self.nodes) {
+            return Err(format!("nodes = {}: a cluster has 1 to 99 nodes", self.nodes));
+        }
         self.check_names()?;
         let ports = self.ports();
         if ports.len() != self.processes.iter().map(|process| process.ports.len()).sum::<usize>() {
@@ -295,7 +301,7 @@ impl Definition {
             }
             if let Some(stop) = stop.as_ref().filter(|stop| format!("SIG{stop}").parse::<Signal>().is_err()) {
                 return Err(format!(
-                    "process {name}: stop = {stop:?} is no signal; use a name without SIG, such as \"INT\""
+                    "process {name}: stop = {stop:?} is no signal; use a name such as \"INT\""
                 ));
             }
         }
@@ -307,6 +313,11 @@ impl Definition {
         let (mut names, mut files) = (BTreeSet::new(), BTreeMap::new());
         for process in &self.processes {
             let name = &process.name;
+            if name.contains(['/', '\0']) || name.len() > 200 {
+                return Err(format!(
+                    "process {name:?}: its name is part of a file name, so use a short one without /"
+                ));
+            }
             // By its name, the supervisor knows whether a process was started before.
             if !names.insert(name) {
                 return Err(format!("two processes have the name {name:?}: choose different names"));
@@ -400,6 +411,27 @@ mod tests {
         assert!(parse("proxy", "a").is_ok(), "they may share a file");
         assert!(parse("kv", "a").unwrap_err().contains("two processes have the name \"kv\""));
         assert!(parse("proxy", "b").unwrap_err().contains("\"kv.conf\" would replace the file"));
+    }
+
+    #[test]
+    fn names_and_numbers_are_read_as_people_type_them() {
+        let text = "name = 'kv'\nnodes = 3.0\n[[process]]\nname = 'kv'\nstart = ['kv']\nstop = 'sigint'\n\
+                    ports = { client = '7000' }\n[cluster]\nstart_seconds = 6e1\n[client]\ndriver = 'MySQL'\n\
+                    isolation = 'READ COMMITTED'\n[guarantees]\nset = true";
+        let definition = Definition::parse(text, None).unwrap();
+        let numbers = (definition.nodes, definition.ports()["client"], definition.cluster.start_seconds);
+        assert_eq!((numbers, definition.processes[0].stop.as_deref()), ((3, 7000, Some(60)), Some("INT")));
+        assert!(crate::drivers::driver(&definition.client, Path::new("tribunal")).is_ok());
+        for (old, new, expected) in [
+            ("3.0", "3.5", "3.5 is not a whole number"),
+            ("3.0", "0", "1 to 99 nodes"),
+            ("'7000'", "70000", "70000 is too large"),
+            ("name = 'kv'\nstart", "name = 'bin/kv'\nstart", "without /"),
+            ("set = true", "set = 1", "a consistency level in quotes"),
+        ] {
+            let error = Definition::parse(&text.replace(old, new), None).unwrap_err();
+            assert!(error.contains(expected), "{new}: {error}");
+        }
     }
 
     #[test]

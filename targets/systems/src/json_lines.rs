@@ -1,6 +1,7 @@
 //! Operations and their results as lines of JSON, in the terms of Jepsen: how a client program in any language
 //! communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
 
+use crate::drivers::excerpt;
 use history::{Call, CallKind, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -105,7 +106,7 @@ pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
     let response: Response = match serde_json::from_str(line) {
         Ok(response) => response,
         Err(_) => {
-            return unknown(format!("the client answered {:?} to operation {id}; {expected}", line.trim()));
+            return unknown(format!("the client answered {:?} to operation {id}; {expected}", excerpt(line)));
         }
     };
     if response.id != id {
@@ -113,26 +114,44 @@ pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
     }
     let error = match &response.error {
         Json::Null => "no reason given".to_owned(),
-        Json::String(error) => error.clone(),
-        other => other.to_string(),
+        Json::String(error) => excerpt(error),
+        other => excerpt(&other.to_string()),
     };
     match response.kind {
         Kind::Info => unknown(error),
         Kind::Fail => Outcome::Fail(FailReason::Other(error)),
+        Kind::Ok if !(response.error.is_null() || response.error == false || response.error == "") => {
+            unknown(format!("the client answered ok with the error {error:?}"))
+        }
+        Kind::Ok if matches!(call, Call::Cas { .. }) && response.value == false => unknown(
+            "the client answered ok with the value false; a cas that changed nothing is `fail`".to_owned(),
+        ),
         Kind::Ok => success_outcome(call, &response.value),
     }
 }
 
+/// Returns whether a line is the response to the request with this id.
+pub fn answers(id: u64, line: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Numbered {
+        id: u64,
+    }
+    serde_json::from_str::<Numbered>(line).is_ok_and(|response| response.id == id)
+}
+
 /// Returns the outcome of a call that was executed successfully with the result `value`. It is unknown if this kind of call
 /// cannot have such a result.
-pub fn success_outcome(call: &Call, value: &Json) -> Outcome {
+fn success_outcome(call: &Call, value: &Json) -> Outcome {
     let hint = match call {
         Call::Acquire { .. } => ": expected a fencing token, which is an integer from 0, or null",
         _ => "",
     };
     match reply(call, value) {
         Some(reply) => Outcome::Ok(reply),
-        None => Outcome::Unknown(UnknownReason::Other(format!("{value} is not a result of {call}{hint}"))),
+        None => {
+            let value = excerpt(&value.to_string());
+            Outcome::Unknown(UnknownReason::Other(format!("{value} is not a result of {call}{hint}")))
+        }
     }
 }
 
@@ -147,7 +166,8 @@ pub fn acknowledged(id: u64, line: &str) -> Result<(), String> {
     }
 }
 
-fn reply(call: &Call, value: &Json) -> Option<Reply> {
+/// Reads the result of a call; `None` if this kind of call cannot have such a result.
+pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
     Some(match call {
         Call::Read { .. } | Call::Dequeue { .. } => Reply::Read(register(value)?),
         Call::NextId { .. } => Reply::Read(Some(Value(value.as_i64()?))),
@@ -301,6 +321,24 @@ mod tests {
         assert!(unknown("OK").contains(r#""OK" to operation 7; expected JSON such as {"id":7,"type":"ok"}"#));
         assert!(unknown(r#"{"id":6,"type":"ok","value":1}"#).contains("operation 6 instead of 7"));
         assert!(unknown(r#"{"id":7,"type":"failed"}"#).contains("expected JSON"));
+    }
+
+    #[test]
+    fn a_success_that_contradicts_itself_is_unknown() {
+        let cas = Call::Cas { key: Key(3), expected: None, new: Value(1) };
+        let is_ok = |rest: &str| outcome(1, &cas, &format!(r#"{{"id":1,"type":"ok",{rest}}}"#)).is_ok();
+        assert!(is_ok(r#""value":true"#) && is_ok(r#""error":null"#) && is_ok(r#""error":"""#));
+        assert!(!is_ok(r#""value":false"#) && !is_ok(r#""error":"timeout""#));
+    }
+
+    #[test]
+    fn long_texts_of_a_client_are_shortened() {
+        let long = "x".repeat(100_000);
+        for rest in ["fail\",\"error\":\"@\"", "info\",\"error\":[\"@\"]", "ok\",\"value\":\"@\"", "@"] {
+            let text =
+                outcome(1, &READ, &format!(r#"{{"id":1,"type":"{rest}}}"#).replace('@', &long)).to_string();
+            assert!(text.contains("xxx…") && text.len() < 500, "{rest}");
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod frames;
 mod json_lines;
 mod reference;
 pub mod supervisor;
+mod typed;
 mod variables;
 
 pub use defined::DefinedSystem;
@@ -141,20 +142,26 @@ pub fn shipped_definitions() -> impl Iterator<Item = Definition> {
     })
 }
 
-/// Returns the system with this name, or the one that a file defines: a name that ends with `.toml` or contains a `/`.
+/// Returns whether a name that no system of the program has stands for a file: it ends with `.toml`, contains a `/`, or exists.
+pub fn names_file(name: &str) -> bool {
+    name.to_ascii_lowercase().ends_with(".toml") || name.contains('/') || Path::new(name).is_file()
+}
+
+/// Returns the system with this name, in any case, or the one that a file defines ([`names_file`]).
 ///
 /// # Errors
 /// If there is none, or its definition is invalid.
 pub fn find(name: &str) -> Result<SystemSpec, HarnessError> {
-    if let Some(protocol) = catalog::lookup(name) {
+    let plain = history::typed::name(name);
+    if let Some(protocol) = catalog::lookup(&plain) {
         return Ok(SystemSpec::Protocol(protocol));
     }
-    if let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == name) {
+    if let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == plain) {
         let definition = Definition::parse(text, None);
         let definition = definition.map_err(|why| HarnessError::new(format!("test {name}"), why))?;
         return Ok(SystemSpec::Defined(Arc::new(definition)));
     }
-    if name.ends_with(".toml") || name.contains('/') {
+    if names_file(name) {
         return Ok(SystemSpec::Defined(Arc::new(Definition::read(Path::new(name))?)));
     }
     let names = names().collect::<Vec<_>>().join(", ");

@@ -103,11 +103,13 @@ pub async fn wait_until_unusable(client: &dyn Client) {
     timeout(Duration::from_secs(10), noticed).await.expect("the client notices it");
 }
 
-/// Returns what the client [`PROCESS`] needs to connect to the only node of a cluster, which serves clients at this address.
+/// Returns what the client [`PROCESS`] needs to connect to the first of two nodes, which serves clients at this address.
 pub fn endpoint(address: SocketAddr) -> ClientEndpoint {
     let node = NodeVariables { id: 1, name: "n1".to_owned(), ip: address.ip(), port: BTreeMap::new() };
+    let other =
+        NodeVariables { id: 2, name: "n2".to_owned(), ip: [127, 0, 0, 2].into(), port: BTreeMap::new() };
     let variables = Variables {
-        nodes: vec![node.clone()],
+        nodes: vec![node.clone(), other],
         node,
         data: "data".into(),
         dir: "dir".into(),

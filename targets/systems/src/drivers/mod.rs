@@ -1,7 +1,9 @@
 //! How clients communicate with each kind of system. One file per protocol, with the options that a definition may set
 //! in `[client]` and the rules by which an error proves that an operation had no effect.
 //!
-//! A driver never reconnects or sends a request twice on its own: either would hide an unknown outcome.
+//! All follow one rule: only a response that says "done" is a success, only one that says "certainly not done" is a failure,
+//! and any other leaves the outcome unknown and is quoted in its reason. A driver never sends a request again that may have been
+//! executed: that would hide an unknown outcome.
 
 pub(crate) mod etcd;
 mod http;
@@ -34,6 +36,9 @@ use tokio::net::TcpStream;
 /// The size of the longest response that is accepted from a server, in bytes: a list of some million numbers.
 const MAX_RESPONSE: usize = 64 << 20;
 
+/// How many characters of a response or an error message are quoted.
+const MAX_EXCERPT: usize = 300;
+
 /// Connects clients to one kind of system, and translates their operations into requests of its client protocol.
 pub trait Driver: Send + Sync {
     /// Returns the kinds of operations that the driver can translate into requests to the system.
@@ -48,6 +53,11 @@ pub trait Driver: Send + Sync {
     /// If the system refuses: why.
     fn prepare(&self, _nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
         Box::pin(ready(Ok(())))
+    }
+
+    /// Gets this many clients of each node ready, if that takes longer than opening a connection.
+    fn start_clients(&self, _nodes: Vec<(ClientEndpoint, usize)>) -> BoxFuture<()> {
+        Box::pin(ready(()))
     }
 }
 
@@ -81,6 +91,14 @@ pub const DRIVERS: &[&str] = &["etcd", "http", "mysql", "nats", "postgres", "red
 /// # Errors
 /// If there is no such driver, or an option is invalid.
 pub fn driver(client: &ClientDefinition, program: &Path) -> Result<Arc<dyn Driver>, String> {
+    let is_tls =
+        |key: &&String| ["tls", "ssl", "https"].iter().any(|word| key.to_ascii_lowercase().starts_with(word));
+    if let Some(key) = client.options.keys().find(is_tls) {
+        return Err(format!(
+            "[client] {key}: drivers do not support TLS; let the nodes also serve clients without it, or use a client \
+             program (docs/reference/client-protocol.md)"
+        ));
+    }
     match (client.driver.as_deref(), &client.command) {
         (None, Some(command)) if command.is_empty() => {
             Err("[client] command = [] names no program".to_owned())
@@ -126,8 +144,30 @@ fn connection_failure(error: &io::Error) -> FailReason {
 }
 
 /// Returns the beginning of a response, for an error message.
-fn excerpt(response: &str) -> String {
-    response.trim().chars().take(200).collect()
+pub(crate) fn excerpt(response: &str) -> String {
+    let response = response.trim();
+    match response.char_indices().nth(MAX_EXCERPT) {
+        Some((end, _)) => format!("{}…", &response[..end]),
+        None => response.to_owned(),
+    }
+}
+
+/// Returns the error of a connection on which the server has refused the login. The history quotes it.
+fn refused_login(why: &str) -> io::Error {
+    let why = format!("the login was refused: {}; check `user` and `password` of [client]", excerpt(why));
+    io::Error::new(io::ErrorKind::PermissionDenied, why)
+}
+
+/// Connects to the first node, so that a refused login ends the run before the first operation.
+fn try_login(driver: &dyn Driver, nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
+    let first = nodes.into_iter().next().map(|node| (node.node, driver.connect(node)));
+    Box::pin(async move {
+        let Some((node, connecting)) = first else { return Ok(()) };
+        match connecting.await {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(format!("{node}: {error}")),
+            _ => Ok(()),
+        }
+    })
 }
 
 /// Reads the options of a driver.

@@ -5,7 +5,8 @@
 //! A consumer without a name reads from one replica, which the server chooses at random and which may lack the latest messages.
 //! So each read first requests the number of messages from the leader of the stream, and waits until the replica has as many.
 
-use super::{ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open};
+use super::{ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open, refused_login};
+use crate::typed;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, Key, Outcome, Reply, UnknownReason, Value};
 use serde::Deserialize;
@@ -41,10 +42,16 @@ const CATCH_UP_NS: u64 = 5_000_000_000;
 /// How many connections were opened so far.
 static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
 
-/// The driver for NATS JetStream. It has no options.
-#[derive(Debug, Clone, Copy, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Nats {}
+/// The driver for NATS JetStream, with the options that a definition can set in `[client]`.
+#[derive(Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Nats {
+    /// The user that clients log in as.
+    pub user: Option<String>,
+    /// The password of the user; without a user, the token of the server.
+    #[serde(deserialize_with = "typed::optional_text")]
+    pub password: Option<String>,
+}
 
 impl Driver for Nats {
     fn serves(&self) -> Vec<CallKind> {
@@ -52,10 +59,12 @@ impl Driver for Nats {
     }
 
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
-        Box::pin(async move { Ok(Box::new(Connection::open(&endpoint).await?) as Box<dyn Client>) })
+        let options = self.clone();
+        Box::pin(async move { Ok(Box::new(Connection::open(&options, &endpoint).await?) as Box<dyn Client>) })
     }
 
     fn prepare(&self, nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
+        let options = self.clone();
         Box::pin(async move {
             let first = nodes.first().ok_or("there is no node")?;
             let stream = json!({
@@ -63,11 +72,15 @@ impl Driver for Nats {
             });
             let deadline = Instant::now() + CREATE_TIMEOUT;
             loop {
-                let created = timeout(Duration::from_secs(3), create(first, &stream)).await;
+                let created = timeout(Duration::from_secs(3), create(&options, first, &stream)).await;
                 match created.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                     Ok(()) => return Ok(()),
                     // The nodes have yet to elect a leader.
-                    Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(200)).await,
+                    Err(error)
+                        if error.kind() != io::ErrorKind::PermissionDenied && Instant::now() < deadline =>
+                    {
+                        sleep(Duration::from_millis(200)).await
+                    }
                     Err(error) => {
                         return Err(format!("cannot create a JetStream stream on {}: {error}", first.node));
                     }
@@ -77,8 +90,8 @@ impl Driver for Nats {
     }
 }
 
-async fn create(node: &ClientEndpoint, stream: &Json) -> io::Result<()> {
-    let mut connection = Connection::open(node).await?;
+async fn create(options: &Nats, node: &ClientEndpoint, stream: &Json) -> io::Result<()> {
+    let mut connection = Connection::open(options, node).await?;
     let subject = format!("$JS.API.STREAM.CREATE.{STREAM}");
     connection.request(&subject, stream.to_string().as_bytes()).await?.json().map(drop)
 }
@@ -134,12 +147,19 @@ impl Client for Connection {
 }
 
 impl Connection {
-    async fn open(endpoint: &ClientEndpoint) -> io::Result<Connection> {
+    async fn open(login: &Nats, endpoint: &ClientEndpoint) -> io::Result<Connection> {
         let stream = TcpStream::connect(endpoint.address).await?;
         stream.set_nodelay(true)?;
         let stream = BufReader::new(stream);
         let mut connection = Connection { stream, inbox: new_inbox(), requests: 0, is_broken: false };
-        let options = json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
+        let mut options =
+            json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
+        let secret = if login.user.is_some() { "pass" } else { "auth_token" };
+        for (name, value) in [("user", &login.user), (secret, &login.password)] {
+            if let Some(value) = value {
+                options[name] = json!(value);
+            }
+        }
         let begin = format!("CONNECT {options}\r\nSUB {}.* 1\r\n", connection.inbox);
         connection.stream.write_all(begin.as_bytes()).await?;
         Ok(connection)
@@ -150,17 +170,29 @@ impl Connection {
         if stored.status == Some(503) {
             return Ok(Outcome::Fail(FailReason::Other("no node accepts messages".to_owned())));
         }
-        stored.json().map(|_| Outcome::Ok(Reply::Done))
+        match stored.json()? {
+            receipt if receipt["seq"].as_u64().is_some_and(|position| position > 0) => {
+                Ok(Outcome::Ok(Reply::Done))
+            }
+            other => Err(unexpected(&other.to_string())),
+        }
     }
 
     /// Reads all messages of a subject. If the cluster has lost the whole stream, there are none.
     async fn elements_or_none(&mut self, key: Key) -> io::Result<Vec<Value>> {
         for _ in 0..CONFIRMATIONS {
             match self.elements(key).await {
-                // A node that has just started may not have it yet.
-                Err(error) if error.to_string() == NOT_FOUND => sleep(CONFIRMATION_INTERVAL).await,
+                Err(error) if error.to_string() == NOT_FOUND => {}
                 result => return result,
             }
+            // While the stream has no leader, a replica that lacks it reports the same. Only the leader of the cluster lists streams.
+            let names = self.request("$JS.API.STREAM.NAMES", b"").await?.json()?;
+            let is_listed = names["streams"].as_array().is_some_and(|names| names.contains(&json!(STREAM)));
+            if is_listed || !names["total"].is_u64() {
+                return Err(io::Error::other(format!("{NOT_FOUND} on one replica")));
+            }
+            // A leader that was just elected may not have applied its whole log yet.
+            sleep(CONFIRMATION_INTERVAL).await;
         }
         Ok(Vec::new())
     }
@@ -253,6 +285,9 @@ impl Connection {
                     let headers = words.iter().nth_back(1).and_then(|length| length.parse().ok());
                     return self.message(&words, headers.ok_or_else(|| unexpected(&line))?).await;
                 }
+                Some(&"-ERR") if line.contains("Authorization Violation") => {
+                    return Err(refused_login(&line));
+                }
                 Some(_) => return Err(unexpected(&line)),
             }
         }
@@ -284,11 +319,11 @@ impl Message {
     fn json(&self) -> io::Result<Json> {
         let json: Json = serde_json::from_slice(&self.payload).unwrap_or_default();
         match &json["error"]["description"] {
-            Json::String(why) => Err(io::Error::other(why.clone())),
+            Json::String(why) => Err(io::Error::other(excerpt(why))),
             _ if json.is_object() => Ok(json),
             _ => Err(io::Error::other(match self.status {
                 Some(status) => format!("status {status}: JetStream is not enabled or not ready"),
-                None => "the server sent a response that is not JSON".to_owned(),
+                None => format!("unexpected response {:?}", excerpt(&String::from_utf8_lossy(&self.payload))),
             })),
         }
     }
@@ -332,9 +367,9 @@ mod tests {
         let read = Call::Elements { key: Key(1) };
         let refusal = r#"{"error": {"description": "insufficient resources"}}"#;
         let response = format!("MSG set.1 1 {}\r\n{refusal}\r\n", refusal.len()).into_bytes();
-        let outcome = mock_server::call(&Nats {}, b"INFO {}\r\n", &[response], &read).await;
+        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &[response], &read).await;
         assert_eq!(outcome.to_string(), "fail: insufficient resources");
-        let outcome = mock_server::call(&Nats {}, b"INFO {}\r\n", &[], &read).await;
+        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &[], &read).await;
         assert_eq!(outcome, Outcome::Fail(FailReason::Unreachable));
     }
 
@@ -348,16 +383,42 @@ mod tests {
             [response("7"), response("8")].concat(),
         ];
         let read = Call::Elements { key: Key(1) };
-        let outcome = mock_server::call(&Nats {}, b"INFO {}\r\n", &responses, &read).await;
+        let outcome = mock_server::call(&Nats::default(), b"INFO {}\r\n", &responses, &read).await;
         assert_eq!(outcome, Outcome::Ok(Reply::List(vec![Value(7), Value(8)])));
+    }
+
+    #[tokio::test]
+    async fn a_stream_is_lost_only_if_the_leader_of_the_cluster_does_not_list_it() {
+        let response = |content: &str| format!("MSG set.1 1 {}\r\n{content}\r\n", content.len()).into_bytes();
+        for (names, expected) in [
+            (r#"{"total": 0, "streams": null}"#, "ok []"),
+            (r#"{"total": 1, "streams": ["tribunal"]}"#, "fail: stream not found on one replica"),
+            (r#"{"total": 0, "error": {"description": "no leader"}}"#, "fail: no leader"),
+        ] {
+            let pair = [response(r#"{"error": {"description": "stream not found"}}"#), response(names)];
+            let (responses, read) = (vec![pair; CONFIRMATIONS].concat(), Call::Elements { key: Key(1) });
+            assert_eq!(
+                mock_server::call(&Nats::default(), b"", &responses, &read).await.to_string(),
+                expected
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_message_is_stored_only_if_the_response_has_its_position() {
+        let add = Call::Add { key: Key(1), value: Value(2) };
+        let outcome =
+            mock_server::call(&Nats::default(), b"", &[b"MSG a 1 2\r\n{}\r\n".to_vec()], &add).await;
+        assert_eq!(outcome.to_string(), "unknown: unexpected response \"{}\"");
     }
 
     #[tokio::test]
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
         // The server sends more than the response before it closes the connection.
-        let response = b"MSG set.1 1 2\r\n{}\r\nPING\r\n".to_vec();
+        let response = b"MSG set.1 1 9\r\n{\"seq\":1}\r\nPING\r\n".to_vec();
         let add = Call::Add { key: Key(1), value: Value(2) };
-        let (outcome, client) = mock_server::call_and_keep(&Nats {}, b"INFO {}\r\n", &[response], &add).await;
+        let (outcome, client) =
+            mock_server::call_and_keep(&Nats::default(), b"INFO {}\r\n", &[response], &add).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Done));
         mock_server::wait_until_unusable(&*client).await;
     }

@@ -2,6 +2,7 @@
 
 use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver};
+use crate::typed;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{
     Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
@@ -27,12 +28,14 @@ const STANDBY_CHECK: Duration = Duration::from_secs(1);
 #[serde(deny_unknown_fields, default)]
 pub struct Postgres {
     /// The isolation level of every transaction.
+    #[serde(deserialize_with = "typed::variant")]
     pub isolation: Isolation,
     /// Lets standbys answer reads, which may then be stale.
     pub standby_reads: bool,
     /// The database user that clients log in as.
     pub user: String,
     /// The password of the user; `None` if the server does not require one.
+    #[serde(deserialize_with = "typed::optional_text")]
     pub password: Option<String>,
     /// The name of the database that clients use.
     pub database: String,

@@ -3,8 +3,11 @@
 //! Every call is one `MULTI … EXEC` that begins with `ROLE`: so a replica, which may lag behind, never answers for the
 //! master.
 
-use super::{ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open};
-use cluster::{Client, Connecting};
+use super::{
+    ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open, refused_login, try_login,
+};
+use crate::typed;
+use cluster::{BoxFuture, Client, Connecting};
 use history::{
     Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
 };
@@ -23,11 +26,16 @@ const COMPARE_AND_SET: &str = "local found = redis.call('GET', KEYS[1]) or '' \
 const MAX_DEPTH: u32 = 8;
 
 /// The driver for Redis, with the options that a definition can set in `[client]`.
-#[derive(Debug, Clone, Copy, Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Redis {
     /// Lets replicas answer reads, which may then be stale.
     pub replica_reads: bool,
+    /// The user that clients log in as; `None` for the default user.
+    pub user: Option<String>,
+    /// The password of the user; `None` if the server does not require one.
+    #[serde(deserialize_with = "typed::optional_text")]
+    pub password: Option<String>,
 }
 
 impl Driver for Redis {
@@ -43,13 +51,19 @@ impl Driver for Redis {
     }
 
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
-        let options = *self;
+        let options = self.clone();
         Box::pin(async move {
             let stream = TcpStream::connect(endpoint.address).await?;
             stream.set_nodelay(true)?;
             let stream = BufReader::new(stream);
-            Ok(Box::new(Connection { stream, endpoint, options, is_broken: false }) as Box<dyn Client>)
+            let mut connection = Connection { stream, endpoint, options, is_broken: false };
+            connection.log_in().await?;
+            Ok(Box::new(connection) as Box<dyn Client>)
         })
+    }
+
+    fn prepare(&self, nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
+        try_login(self, nodes)
     }
 }
 
@@ -96,6 +110,20 @@ impl Client for Connection {
 }
 
 impl Connection {
+    async fn log_in(&mut self) -> io::Result<()> {
+        let login = match (&self.options.user, self.options.password.as_deref()) {
+            (None, None) => return Ok(()),
+            (None, Some(password)) => command(["AUTH", password]),
+            (Some(user), password) => command(["AUTH", user, password.unwrap_or_default()]),
+        };
+        self.stream.write_all(encode(&login).as_bytes()).await?;
+        match self.receive().await? {
+            // The error about an unknown command quotes the arguments.
+            Resp::Error(why) => Err(refused_login(why.split(", with args").next().unwrap_or_default())),
+            _ => Ok(()),
+        }
+    }
+
     /// Executes commands as one transaction. The inner error means that none of them took effect.
     async fn transaction(&mut self, commands: &[Command]) -> io::Result<Result<Vec<Resp>, FailReason>> {
         let (begin, role, end) = (command(["MULTI"]), command(["ROLE"]), command(["EXEC"]));
@@ -270,21 +298,29 @@ fn reply(call: &Call, results: &[Resp]) -> Option<Reply> {
     Some(match call {
         Call::Read { .. } | Call::Dequeue { .. } | Call::NextId { .. } => Reply::Read(value(first)?),
         Call::Count { .. } => Reply::Count(value(first)?.map_or(0, |value| value.0)),
-        Call::Contains { .. } => Reply::Is(*first == Resp::Integer(1)),
+        Call::Contains { .. } if matches!(first, Resp::Integer(0 | 1)) => {
+            Reply::Is(*first == Resp::Integer(1))
+        }
         Call::Drain { .. } => Reply::List(values(first)?),
         Call::Elements { .. } => Reply::List([values(first)?, values(results.get(1)?)?].concat()),
         Call::Txn { mops } => {
             let mut results = results.iter();
             let result = |mop: &Mop| {
                 let first = results.next()?;
-                let Mop::Read { .. } = mop else { return Some(MopResult::Done) };
+                let Mop::Read { .. } = mop else { return is_done(first).then_some(MopResult::Done) };
                 let list = values(results.next()?)?;
                 Some(if list.is_empty() { MopResult::Value(value(first)?) } else { MopResult::List(list) })
             };
             Reply::Txn(mops.iter().map(result).collect::<Option<_>>()?)
         }
-        _ => Reply::Done,
+        Call::Contains { .. } => return None,
+        _ => is_done(first).then_some(Reply::Done)?,
     })
+}
+
+/// Returns whether a result is that of a command that was executed: `OK`, or a number such as the new length of a list.
+fn is_done(result: &Resp) -> bool {
+    matches!(result, Resp::Integer(_)) || matches!(result, Resp::Text(text) if text == "OK")
 }
 
 /// Reads a number. The outer `None` means that it is not one.
@@ -337,6 +373,16 @@ mod tests {
             }
             // Either a value or an error, without a panic.
             let _any = parse(&bytes);
+        }
+    }
+
+    #[test]
+    fn an_unexpected_result_is_neither_a_success_nor_an_absence() {
+        let (key, value) = (Key(1), Value(2));
+        for call in [Call::Write { key, value }, Call::Contains { key, value }] {
+            for result in [Resp::Nil, Resp::Text("QUEUED".to_owned())] {
+                assert!(interpret(&call, &[result]).is_unknown(), "{call}");
+            }
         }
     }
 

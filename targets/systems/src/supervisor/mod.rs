@@ -223,7 +223,9 @@ impl NodeSpec {
         for (name, text) in process.files.iter().filter(|_| first) {
             let path = dir.join(name);
             let text = self.variables.render(text)?;
-            fs::write(&path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+            let written =
+                fs::create_dir_all(path.parent().unwrap_or(dir)).and_then(|()| fs::write(&path, text));
+            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
             self.change_owner(process, &path)?;
         }
         self.change_owner(process, &self.variables.data)?;

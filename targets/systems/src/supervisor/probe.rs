@@ -1,7 +1,10 @@
 //! Probes: checks of a running node, for example whether it is ready or whether it is the leader.
 
 use super::POLL_INTERVAL;
+use crate::typed;
 use crate::variables::Variables;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use linux::process;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::Signal;
@@ -18,21 +21,24 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// What a probe needs.
 const KINDS: &str = "a probe in the definition needs either tcp, http or command";
+/// What precedes the statuses at the end of a URL.
+const STATUSES: &str = "#status=";
 /// How long a command may take. On a busy machine, the start of an interpreter alone can take more than a second.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A check of a running node, such as whether it is ready or the leader. It succeeds or fails. Exactly one of `tcp`, `http` and
 /// `command` is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "ProbeSection")]
 pub struct Probe {
-    /// The name of a port that must accept a connection.
+    /// A port that must accept a connection: its name, its number, or an address with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tcp: Option<String>,
     /// A text to send to the port `tcp`, which must respond; `None` to connect only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send: Option<String>,
-    /// A URL that begins with `http://`. The server must respond with the status 200.
+    /// A URL that begins with `http://`. The server must respond with the status 200 or 204, or with one of those that the
+    /// URL names at its end, as in `#status=200,429`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
     /// A command that must exit with code 0. It runs in the directory of the definition.
@@ -41,6 +47,45 @@ pub struct Probe {
     /// A text that the response, or the output of the command, must contain; `None` if any will do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<String>,
+}
+
+/// A probe as a definition writes it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ProbeSection {
+    #[serde(default, deserialize_with = "typed::optional_text")]
+    tcp: Option<String>,
+    send: Option<String>,
+    http: Option<String>,
+    #[serde(default, deserialize_with = "typed::statuses")]
+    status: Vec<u16>,
+    command: Option<Vec<String>>,
+    contains: Option<String>,
+}
+
+impl TryFrom<ProbeSection> for Probe {
+    type Error = &'static str;
+
+    fn try_from(section: ProbeSection) -> Result<Probe, &'static str> {
+        let ProbeSection { tcp, send, mut http, status, command, contains } = section;
+        if !status.is_empty() {
+            let statuses: Vec<String> = status.iter().map(u16::to_string).collect();
+            *http.as_mut().ok_or("`status` needs `http`, the URL to request")? +=
+                &[STATUSES, &statuses.join(",")].concat();
+        }
+        Ok(Probe { tcp, send, http, command, contains })
+    }
+}
+
+/// Returns the address that the field `tcp` of a probe stands for.
+fn port_address(port: &str, variables: &Variables) -> Result<SocketAddr, String> {
+    let text = variables.render(port)?;
+    let number = history::typed::whole_number(&text).and_then(|number| u16::try_from(number).ok());
+    let by_number = number.map(|number| SocketAddr::new(variables.node.ip, number));
+    variables.address(&text).or(by_number).or(text.parse().ok()).ok_or_else(|| {
+        let known: Vec<&str> = variables.node.port.keys().map(String::as_str).collect();
+        format!("tcp = {port:?}: no process has this port; ports: {}", known.join(", "))
+    })
 }
 
 impl Probe {
@@ -55,20 +100,17 @@ impl Probe {
     /// If it can never succeed, or has an unknown variable.
     pub fn validate(&self, variables: &Variables) -> Result<(), String> {
         let Probe { tcp, send, http, command, contains } = self;
+        tcp.iter().try_for_each(|port| port_address(port, variables).map(drop))?;
         let problem = match (tcp, http, command) {
-            (Some(port), None, None) if variables.address(port).is_none() => {
-                let known: Vec<&str> = variables.node.port.keys().map(String::as_str).collect();
-                Some(format!("tcp = {port:?}: no process has this port; ports: {}", known.join(", ")))
-            }
             (Some(_), None, None) if contains.is_some() && send.is_none() => {
                 Some("`contains` also needs `send`, the text to which the port responds".to_owned())
             }
             (None, Some(_), None) | (None, None, Some(_)) if send.is_some() => {
                 Some("`send` needs `tcp`, the port that receives the text".to_owned())
             }
-            (None, Some(url), None) if !variables.render(url)?.starts_with("http://") => {
-                Some(format!("http = {url:?} does not begin with http://"))
-            }
+            (None, Some(url), None) if !variables.render(url)?.starts_with("http://") => Some(format!(
+                "http = {url:?} does not begin with http://; for TLS, use a `command` such as curl"
+            )),
             (None, None, Some(command))
                 if command.first().is_none_or(|program| program.trim().is_empty()) =>
             {
@@ -114,9 +156,7 @@ impl Probe {
         variables: &Variables,
         expected: Option<&str>,
     ) -> Result<String, String> {
-        let address = variables.address(port);
-        let address =
-            address.ok_or_else(|| format!("its probe names port {port:?}, but no process has it"))?;
+        let address = port_address(port, variables)?;
         let stream = connect(&address)?;
         let Some(request) = &self.send else { return Ok(String::new()) };
         let is_complete = |answer: &str| expected.is_none_or(|expected| answer.contains(expected));
@@ -158,21 +198,26 @@ fn with_port(host: &str) -> String {
     if has_port { host.to_owned() } else { format!("{host}:80") }
 }
 
-/// Requests a page, and returns its body if the status is 200.
+/// Requests a page, and returns its body if it has a status that [`Probe::http`] accepts.
 fn fetch_page(url: &str) -> Result<String, String> {
-    let rest = url.strip_prefix("http://").ok_or_else(|| format!("{url:?} does not begin with http://"))?;
-    let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let (url, statuses) = url.rsplit_once(STATUSES).unwrap_or((url, "200,204"));
+    let rest = url.strip_prefix("http://").ok_or("the URL does not begin with http://")?;
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let (login, host) = match authority.rsplit_once('@') {
+        Some((login, host)) => (format!("Authorization: Basic {}\r\n", BASE64_STANDARD.encode(login)), host),
+        None => (String::new(), authority),
+    };
     let host = with_port(host);
     let mut addresses = host.to_socket_addrs().map_err(|error| format!("{host}: {error}"))?;
     let address = addresses.next().ok_or_else(|| format!("{host} has no address"))?;
-    let request = format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n\r\n");
+    let request = format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n{login}\r\n");
     let response = exchange(connect(&address)?, &request, |_| false)?;
     let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
     let status = head.lines().next().unwrap_or_default();
-    if status.split(' ').nth(1) == Some("200") {
+    if statuses.split(',').any(|accepted| status.split(' ').nth(1) == Some(accepted)) {
         Ok(body.to_owned())
     } else {
-        Err(format!("{url}: {status:?}"))
+        Err(format!("http://{host}/{path}: {status:?}, but the probe's `status` is [{statuses}]"))
     }
 }
 
@@ -256,6 +301,9 @@ mod tests {
             ("tcp = \"client\"", None),
             ("tcp = \"client\"\nsend = \"role\"\ncontains = \"{{name}}\"", None),
             ("http = \"http://{{ip}}:{{port.client}}/\"", None),
+            ("tcp = \"{{ port.client }}\"", None),
+            ("tcp = \"{{ ip }}:{{ port.client }}\"", None),
+            ("tcp = 7000", None),
             ("command = [\"true\"]", None),
             ("", Some("needs either tcp, http or command")),
             ("tcp = \"client\"\ncommand = [\"true\"]", Some("needs either tcp, http or command")),
@@ -285,6 +333,22 @@ mod tests {
     }
 
     #[test]
+    fn a_probe_can_name_the_statuses_and_a_login() {
+        let check = |status: &str, answer| {
+            let page =
+                probe(&format!("http = 'http://ann:sesame@{{{{ip}}}}:{{{{port.client}}}}/'\n{status}"));
+            // The supervisor gets it as JSON.
+            let page: Probe = serde_json::from_str(&serde_json::to_string(&page).unwrap()).unwrap();
+            page.check(&node_with(answer))
+        };
+        assert_eq!(check("", "HTTP/1.1 204 No Content\r\n\r\n"), Ok(()));
+        assert_eq!(check("status = [200, 429]", "HTTP/1.1 429 Standby\r\n\r\n"), Ok(()));
+        let refused = check("status = 429", "HTTP/1.1 200 OK\r\n\r\n").unwrap_err();
+        assert!(refused.contains("`status` is [429]") && !refused.contains("sesame"), "{refused}");
+        assert_eq!(probe("tcp = '{{ port.client }}'").check(&node_with("")), Ok(()));
+    }
+
+    #[test]
     fn a_url_without_a_port_means_port_80() {
         for (host, expected) in [
             ("10.0.0.1", "10.0.0.1:80"),
@@ -301,7 +365,7 @@ mod tests {
         let role = probe("tcp = \"client\"\nsend = \"role\"\ncontains = \"master\"");
         assert_eq!(role.check(&node_with("$6\r\nmaster\r\n")), Ok(()));
         assert!(role.check(&node_with("$5\r\nslave\r\n")).is_err());
-        assert!(Probe::port("peer").check(&node_with("")).unwrap_err().contains("names port \"peer\""));
+        assert!(Probe::port("peer").check(&node_with("")).unwrap_err().contains("no process has this port"));
     }
 
     #[test]

@@ -26,7 +26,7 @@ impl MembersConnection {
     /// If it does not accept the connection.
     pub async fn open(address: SocketAddr) -> Result<MembersConnection, String> {
         let http = HttpConnection::open(address).await.map_err(|error| error.to_string())?;
-        Ok(MembersConnection(Connection { http, options: Etcd::default(), is_changing: false }))
+        Ok(MembersConnection(Connection::new(http, Etcd::default())))
     }
 
     /// Lists the members as the cluster has agreed on them.

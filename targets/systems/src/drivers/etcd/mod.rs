@@ -13,15 +13,17 @@
 mod lock;
 pub(crate) mod members;
 
-use super::http_connection::HttpConnection;
-use super::{ClientEndpoint, Driver, excerpt};
+use super::http_connection::{HttpConnection, Request};
+use super::{ClientEndpoint, Driver, excerpt, refused_login, try_login};
+use crate::typed;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cluster::{Client, Connecting};
+use cluster::{BoxFuture, Client, Connecting};
 use history::{
     Call, CallId, CallKind, FailReason, Key, Mop, MopResult, Outcome, ProcessId, Reply, UnknownReason, Value,
 };
-use hyper::{Method, StatusCode};
+use hyper::Method;
+use hyper::header::{AUTHORIZATION, HeaderMap};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
@@ -33,18 +35,23 @@ use std::pin::Pin;
 const ATTEMPTS: usize = 10;
 
 /// The driver for etcd, with the options that a definition can set in `[client]`.
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Etcd {
     /// Lets each node answer reads from its own state (etcd's serializable reads).
     pub serializable_reads: bool,
     /// Makes the holder of a lock write only on the condition that it still holds the lock.
     pub fencing: bool,
+    /// The user that clients log in as, if they have a password.
+    pub user: String,
+    /// The password of the user; `None` if authentication is not enabled.
+    #[serde(deserialize_with = "typed::optional_text")]
+    pub password: Option<String>,
 }
 
 impl Default for Etcd {
     fn default() -> Etcd {
-        Etcd { serializable_reads: false, fencing: true }
+        Etcd { serializable_reads: false, fencing: true, user: "root".to_owned(), password: None }
     }
 }
 
@@ -61,17 +68,24 @@ impl Driver for Etcd {
     }
 
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
-        let options = *self;
+        let options = self.clone();
         Box::pin(async move {
-            let http = HttpConnection::open(endpoint.address).await?;
-            Ok(Box::new(Connection { http, options, is_changing: false }) as Box<dyn Client>)
+            let mut connection = Connection::new(HttpConnection::open(endpoint.address).await?, options);
+            connection.log_in().await?;
+            Ok(Box::new(connection) as Box<dyn Client>)
         })
+    }
+
+    fn prepare(&self, nodes: Vec<ClientEndpoint>) -> BoxFuture<std::result::Result<(), String>> {
+        try_login(self, nodes)
     }
 }
 
 struct Connection {
     http: HttpConnection,
     options: Etcd,
+    /// The headers of all requests: the token of the login, if there is one.
+    headers: HeaderMap,
     /// Whether the last request can change keys.
     is_changing: bool,
 }
@@ -132,6 +146,27 @@ impl Client for Connection {
 }
 
 impl Connection {
+    fn new(http: HttpConnection, options: Etcd) -> Connection {
+        Connection { http, options, headers: HeaderMap::new(), is_changing: false }
+    }
+
+    /// Gets the token for further requests, if there is a password.
+    async fn log_in(&mut self) -> io::Result<()> {
+        let Some(password) = &self.options.password else { return Ok(()) };
+        let login = json!({"name": self.options.user, "password": password});
+        match self.post("auth/authenticate", &login).await {
+            Ok(response) => {
+                let token = response["token"].as_str().and_then(|token| token.parse().ok());
+                self.headers.insert(AUTHORIZATION, token.ok_or_else(|| refused_login("there is no token"))?);
+                Ok(())
+            }
+            Err(failure) => match failure.without_effect().to_string() {
+                why if why.contains("authentication") => Err(refused_login(&why)),
+                why => Err(io::Error::other(why)),
+            },
+        }
+    }
+
     async fn execute(&mut self, process: ProcessId, call: &Call) -> Result<Reply> {
         Ok(match call {
             Call::Read { key } => {
@@ -190,21 +225,24 @@ impl Connection {
     /// Sends a request, and returns the response of a successful one.
     async fn post(&mut self, path: &str, request: &Json) -> Result<Json> {
         self.is_changing = is_change(path, request);
-        let sent =
-            self.http.send(Method::POST, &format!("/v3/{path}"), request.to_string().into_bytes()).await;
-        let (status, body) = sent.map_err(|error| match error.kind() {
+        let (headers, body) = (self.headers.clone(), request.to_string().into());
+        let sent = self
+            .http
+            .send(Request { method: Method::POST, path: format!("/v3/{path}"), headers, body })
+            .await;
+        let received = sent.map_err(|error| match error.kind() {
             io::ErrorKind::NotConnected => Failure::Definite(FailReason::Unreachable),
             _ => Failure::Disconnected(error.to_string()),
         })?;
-        let response: Json = serde_json::from_slice(&body).unwrap_or_default();
-        if status == StatusCode::OK {
+        let (status, response) = (received.status, received.json.unwrap_or_default());
+        if status == 200 {
             // Every response of etcd has a header. Other fields are left out if they are false or empty.
             let is_whole = response["header"].is_object();
-            let why = || Failure::Unknown(excerpt(&format!("not a response of etcd: {response}")));
+            let why = || Failure::Unknown(excerpt(&format!("not a response of etcd: {}", received.text)));
             return if is_whole { Ok(response) } else { Err(why()) };
         }
-        let message = response["message"].as_str().or(response["error"].as_str()).unwrap_or("no message");
-        let why = format!("{status}: {message}");
+        let message = response["message"].as_str().or(response["error"].as_str()).unwrap_or(&received.text);
+        let why = format!("status {status}: {}", excerpt(message));
         // gRPC's codes for an invalid argument and for an exhausted resource. If that is the space for data, etcd may have
         // executed the request all the same.
         let is_definite = match response["code"].as_u64() {

@@ -4,6 +4,7 @@ mod protocol;
 
 use super::sql::{Rows, cas_outcome, elements_outcome, read_in_transaction, register_outcome};
 use super::{ClientEndpoint, Driver, connection_failure};
+use crate::typed;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{
     Call, CallId, CallKind, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value,
@@ -25,16 +26,27 @@ const SCHEMA: [&str; 3] = [
 /// not part of the cluster, a lock that was not granted in time, and a conflict between transactions.
 const NO_EFFECT: [u16; 8] = [1022, 1047, 1062, 1064, 1146, 1205, 1213, 1290];
 
+/// The error of a conflict between transactions. Galera also reports it if the node loses its cluster during a commit, which the
+/// other nodes may have received.
+const CONFLICT: u16 = 1213;
+/// Requests the number of the current membership of a Galera cluster, and the name of the replication library.
+const MEMBERSHIP: &str =
+    "SHOW STATUS WHERE Variable_name IN ('wsrep_cluster_conf_id', 'wsrep_provider_name')";
+
 /// The driver for MySQL and MariaDB, with the options that a definition can set in `[client]`.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MySql {
     /// The isolation level of every transaction.
+    #[serde(deserialize_with = "typed::variant")]
     pub isolation: Isolation,
     /// Makes each statement wait until its node has applied everything that the Galera cluster committed before.
     pub sync_wait: bool,
-    /// The database user that clients log in as. It must not have a password.
+    /// The database user that clients log in as.
     pub user: String,
+    /// The password of the user; `None` if it has none.
+    #[serde(deserialize_with = "typed::optional_text")]
+    pub password: Option<String>,
 }
 
 /// An isolation level of MySQL.
@@ -52,7 +64,7 @@ pub enum Isolation {
 impl Default for MySql {
     fn default() -> MySql {
         let isolation = Isolation::RepeatableRead;
-        MySql { isolation, sync_wait: false, user: "root".to_owned() }
+        MySql { isolation, sync_wait: false, user: "root".to_owned(), password: None }
     }
 }
 
@@ -93,6 +105,10 @@ struct Connection {
     is_broken: bool,
     /// Whether the last call has begun a transaction, and not yet sent `COMMIT`.
     is_uncommitted: bool,
+    /// The result of [`MEMBERSHIP`] when the connection was opened; `None` if the server is no node of Galera.
+    membership: Option<Vec<String>>,
+    /// Whether every statement waits for earlier commits of the cluster.
+    sync_wait: bool,
 }
 
 impl Client for Connection {
@@ -101,8 +117,8 @@ impl Client for Connection {
         Box::pin(async move {
             match self.execute(&call).await {
                 Ok(outcome) => outcome,
-                Err(error) if had_no_effect(&error) || call.is_read() => Outcome::Fail(reason(&error)),
-                Err(error) => Outcome::Unknown(UnknownReason::Other(error.to_string())),
+                Err(error) if call.is_read() => Outcome::Fail(reason(&error)),
+                Err(error) => self.failed_commit(&error).await,
             }
         })
     }
@@ -118,8 +134,21 @@ impl Client for Connection {
 
 impl Connection {
     async fn open(options: &MySql, endpoint: &ClientEndpoint) -> Result<Connection, Error> {
-        let session = Session::open(endpoint.address, &options.user).await?;
-        let mut connection = Connection { session, is_broken: false, is_uncommitted: false };
+        let password = options.password.as_deref().unwrap_or_default();
+        let mut session = Session::open(endpoint.address, &options.user, password).await?;
+        let membership = match session.query(MEMBERSHIP).await {
+            Ok(rows) => Some(rows.values).filter(|values| values.iter().any(|value| value == "Galera")),
+            // Other databases with this protocol may lack the statement.
+            Err(Error::Refused { code: 1064 | 1105 | 1235, .. }) => None,
+            Err(error) => return Err(error),
+        };
+        if membership.is_some() {
+            // Otherwise the node itself repeats a statement after a conflict, even if the first attempt has reached the others.
+            session.query("SET SESSION wsrep_retry_autocommit = 0").await?;
+        }
+        let sync_wait = options.sync_wait;
+        let mut connection =
+            Connection { session, is_broken: false, is_uncommitted: false, membership, sync_wait };
         let level = match options.isolation {
             Isolation::ReadCommitted => "READ COMMITTED",
             Isolation::RepeatableRead => "REPEATABLE READ",
@@ -130,6 +159,33 @@ impl Connection {
             connection.query("SET SESSION wsrep_sync_wait = 15").await?;
         }
         Ok(connection)
+    }
+
+    /// Returns the outcome of a single statement, or of a `COMMIT`, that failed.
+    async fn failed_commit(&mut self, error: &Error) -> Outcome {
+        let is_conflict = matches!(error, Error::Refused { code: CONFLICT, .. });
+        let why = match had_no_effect(error) {
+            true if !is_conflict || self.has_kept_cluster().await.unwrap_or(false) => {
+                return Outcome::Fail(reason(error));
+            }
+            true => format!("{error}, and the node may have lost its cluster during the commit"),
+            false => error.to_string(),
+        };
+        Outcome::Unknown(UnknownReason::Other(why))
+    }
+
+    /// Returns whether the membership of Galera is the same as when the connection was opened; true for other servers.
+    async fn has_kept_cluster(&mut self) -> Result<bool, Error> {
+        let Some(before) = self.membership.clone() else { return Ok(true) };
+        // The status is current only after the node has applied all that the cluster has ordered.
+        if !self.sync_wait {
+            self.query("SET SESSION wsrep_sync_wait = 15").await?;
+        }
+        let now = self.query(MEMBERSHIP).await?.values;
+        if !self.sync_wait {
+            self.query("SET SESSION wsrep_sync_wait = DEFAULT").await?;
+        }
+        Ok(now == before)
     }
 
     async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
@@ -177,8 +233,10 @@ impl Connection {
                 self.is_uncommitted = false;
                 match self.query("COMMIT").await {
                     Ok(_) => return Ok(Outcome::Ok(Reply::Txn(results))),
-                    Err(error) if had_no_effect(&error) => reason(&error),
-                    Err(error) => return Err(error),
+                    Err(error) => match self.failed_commit(&error).await {
+                        Outcome::Fail(reason) => reason,
+                        unknown => return Ok(unknown),
+                    },
                 }
             }
             Ok(Err(refusal)) => refusal,
@@ -280,9 +338,31 @@ mod tests {
             (b"\xfb/etc/hostname", "unknown: the server sent an invalid number"),
             (b"\xfe\xff\xff\xff\xff\xff\xff\xff\xff", "unknown: the server sent too many columns"),
         ] {
-            let responses = [done.clone(), done.clone(), packet(response)];
+            let responses = [done.clone(), done.clone(), done.clone(), packet(response)];
             let outcome = mock_server::call(&MySql::default(), &greeting, &responses, &write).await;
             assert_eq!(outcome.to_string(), expected, "{response:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_conflict_in_galera_is_a_failure_only_if_the_node_has_kept_its_cluster() {
+        let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
+        let membership = |number: u8| {
+            let rows: [&[u8]; 7] =
+                [&[2], b"name", b"value", b"\xfe", &[1, b'a', 1, b'0' + number], b"\x01b\x06Galera", b"\xfe"];
+            rows.map(packet).concat()
+        };
+        let conflict = packet(b"\xff\xbd\x04#40001Deadlock found");
+        let write = Call::Write { key: Key(1), value: Value(2) };
+        for (later, expected) in [
+            (membership(3), "fail: aborted"),
+            (membership(4), "unknown: error 1213: Deadlock found, and the node may have lost its cluster"),
+            (packet(b"\xff\xb5\x04#HY000Lock wait timeout"), "unknown: error 1213"),
+        ] {
+            let responses =
+                [&done, &membership(3), &done, &done, &conflict, &done, &later, &done].map(Vec::clone);
+            let outcome = mock_server::call(&MySql::default(), &greeting, &responses, &write).await;
+            assert!(outcome.to_string().starts_with(expected), "{outcome}");
         }
     }
 
@@ -290,7 +370,7 @@ mod tests {
     async fn a_connection_that_the_server_has_closed_is_not_used_again() {
         let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
         let write = Call::Write { key: Key(1), value: Value(2) };
-        let responses = vec![done; 3];
+        let responses = vec![done; 4];
         let (outcome, client) =
             mock_server::call_and_keep(&MySql::default(), &greeting, &responses, &write).await;
         assert_eq!(outcome, Outcome::Ok(Reply::Done));
@@ -301,8 +381,8 @@ mod tests {
     async fn a_transaction_has_no_effect_before_its_commit() {
         let (greeting, done) = (packet(b"\x0a5.7\0"), packet(&[0, 1, 0, 2, 0]));
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
-        // The server answers the login and the isolation level, and then nothing, or START TRANSACTION and the write.
-        for (answered, may_have_effect) in [(2, false), (4, true)] {
+        // The server answers the three requests of a new connection, and then nothing, or START TRANSACTION and the write.
+        for (answered, may_have_effect) in [(3, false), (5, true)] {
             let responses = vec![done.clone(); answered];
             let client = mock_server::abandon(&MySql::default(), &greeting, &responses, &txn).await;
             assert_eq!(client.may_have_effect(), may_have_effect);
@@ -315,8 +395,8 @@ mod tests {
         let not_ready = packet(b"\xff\x17\x04#08S01WSREP has not yet prepared node for application use");
         let txn = Call::Txn { mops: vec![Mop::Write { key: Key(1), value: Value(2) }] };
         for (rollback, is_usable) in [(&done, true), (&not_ready, false)] {
-            // The login, the isolation level, START TRANSACTION and the write succeed, but not COMMIT.
-            let mut responses = vec![done.clone(); 4];
+            // The requests of a new connection, START TRANSACTION and the write succeed, but not COMMIT.
+            let mut responses = vec![done.clone(); 5];
             // The last response is never sent: the server waits for another statement.
             responses.extend([&not_ready, rollback, &done].map(Vec::clone));
             let (outcome, client) =

@@ -1,8 +1,9 @@
-//! The protocol between clients and MySQL servers, as far as plain statements need it. Accounts with a password are not
-//! supported.
+//! The protocol between clients and MySQL servers, as far as plain statements need it. Passwords are sent by the method
+//! `mysql_native_password`.
 
 use crate::drivers::sql::Rows;
-use crate::drivers::{MAX_RESPONSE, is_open};
+use crate::drivers::{MAX_RESPONSE, is_open, refused_login};
+use sha1::{Digest, Sha1};
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
@@ -18,6 +19,9 @@ const CHARACTERS: u8 = 45;
 const MAX_PACKET: usize = 0xff_ffff;
 /// The largest number of columns in a result.
 const MAX_COLUMNS: u64 = 4096;
+
+/// The method by which passwords are sent.
+const METHOD: &[u8] = b"mysql_native_password\0";
 
 /// An open session with a MySQL server: a connection on which a user has logged in.
 #[derive(Debug)]
@@ -61,11 +65,11 @@ impl From<io::Error> for Error {
 }
 
 impl Session {
-    /// Connects to a server, and logs in without a password.
+    /// Connects to a server, and logs in. The password may be empty.
     ///
     /// # Errors
     /// If the server cannot be reached, or refuses the user.
-    pub async fn open(address: SocketAddr, user: &str) -> Result<Session, Error> {
+    pub async fn open(address: SocketAddr, user: &str, password: &str) -> Result<Session, Error> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let mut session = Session { stream: BufReader::new(stream), sequence: 0, left: MAX_RESPONSE };
@@ -76,14 +80,22 @@ impl Session {
         login.push(CHARACTERS);
         login.extend([0; 23]);
         login.extend(user.as_bytes());
-        // The end of the name, and an empty password.
-        login.extend([0, 0]);
-        login.extend(b"mysql_native_password\0");
+        let proof = prove(password, &challenge(&greeting).unwrap_or_default());
+        login.extend([0, proof.len() as u8]);
+        login.extend(proof);
+        login.extend(METHOD);
         session.send(&login).await?;
         let mut answer = session.receive().await?;
-        if answer.first() == Some(&0xfe) {
-            // The account uses another method, for which an empty password is empty as well.
-            session.send(&[]).await?;
+        if let Some(switch) = answer.strip_prefix(&[0xfe]) {
+            // An empty password is empty in other methods as well.
+            let challenge = switch.strip_prefix(METHOD).and_then(|rest| rest.get(..20));
+            if challenge.is_none() && !password.is_empty() {
+                let method =
+                    String::from_utf8_lossy(switch.split(|byte| *byte == 0).next().unwrap_or_default());
+                let why = format!("the account uses {method}, but this driver needs mysql_native_password");
+                return Err(refused_login(&why).into());
+            }
+            session.send(&prove(password, challenge.unwrap_or_default())).await?;
             answer = session.receive().await?;
         }
         check_error(&answer)?;
@@ -95,7 +107,7 @@ impl Session {
         is_open(self.stream.get_ref())
     }
 
-    /// Executes a statement, and returns the first column of its result or, for a change, the number of changed rows.
+    /// Executes a statement, and returns the last column of its result or, for a change, the number of changed rows.
     ///
     /// # Errors
     /// If the server refuses it, or the connection breaks.
@@ -123,12 +135,11 @@ impl Session {
             if row[0] == 0xfe && row.len() < 9 {
                 return Ok(rows);
             }
-            if row[0] != 0xfb {
-                let mut rest = row.as_slice();
-                let length = usize::try_from(number(&mut rest)?).map_err(io::Error::other)?;
-                let value = rest.get(..length).ok_or_else(|| unexpected("a short row"))?;
-                rows.values.push(String::from_utf8_lossy(value).into_owned());
+            let (mut rest, mut last) = (row.as_slice(), None);
+            for _ in 0..columns {
+                last = field(&mut rest)?;
             }
+            rows.values.extend(last);
         }
     }
 
@@ -159,6 +170,34 @@ impl Session {
             }
         }
     }
+}
+
+/// Returns the twenty random bytes in the greeting of a server, which are in two parts after its version.
+fn challenge(greeting: &[u8]) -> Option<Vec<u8>> {
+    let rest = &greeting[greeting.iter().position(|byte| *byte == 0)? + 1..];
+    Some([rest.get(4..12)?, rest.get(31..43)?].concat())
+}
+
+/// Returns what proves to a server with this challenge that the client has the password.
+fn prove(password: &str, challenge: &[u8]) -> Vec<u8> {
+    if password.is_empty() {
+        return Vec::new();
+    }
+    let hash = Sha1::digest(password);
+    let mask = Sha1::new().chain_update(challenge).chain_update(Sha1::digest(hash)).finalize();
+    hash.iter().zip(mask).map(|(byte, mask)| byte ^ mask).collect()
+}
+
+/// Reads a field of a row; `None` for NULL.
+fn field(row: &mut &[u8]) -> io::Result<Option<String>> {
+    if let Some(rest) = row.strip_prefix(&[0xfb]) {
+        *row = rest;
+        return Ok(None);
+    }
+    let length = usize::try_from(number(row)?).map_err(io::Error::other)?;
+    let (value, rest) = row.split_at_checked(length).ok_or_else(|| unexpected("a short row"))?;
+    *row = rest;
+    Ok(Some(String::from_utf8_lossy(value).into_owned()))
 }
 
 /// Returns the error if a message of the server reports one.

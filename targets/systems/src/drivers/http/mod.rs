@@ -1,0 +1,433 @@
+//! Any HTTP API whose operations are single requests, as a definition describes them.
+
+mod operation;
+mod response;
+
+use super::http_connection::{HttpConnection, Request, Response};
+use super::{ClientEndpoint, Driver, excerpt};
+use crate::typed;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use cluster::{Client, Connecting};
+use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome, Reply, UnknownReason};
+use hyper::Uri;
+use operation::{Operation, TemplateValues};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+
+/// The calls that one request can express.
+const CALLS: [CallKind; 14] = [
+    CallKind::Read,
+    CallKind::Write,
+    CallKind::Cas,
+    CallKind::Add,
+    CallKind::Remove,
+    CallKind::Contains,
+    CallKind::Elements,
+    CallKind::Append,
+    CallKind::Increment,
+    CallKind::Count,
+    CallKind::Enqueue,
+    CallKind::Dequeue,
+    CallKind::Drain,
+    CallKind::NextId,
+];
+
+/// The calls with a result for an object that does not exist.
+const CAN_BE_MISSING: [CallKind; 6] = [
+    CallKind::Read,
+    CallKind::Contains,
+    CallKind::Elements,
+    CallKind::Count,
+    CallKind::Dequeue,
+    CallKind::Drain,
+];
+
+/// The statuses of redirects that say that the request was not executed.
+const MOVED: [u16; 3] = [301, 307, 308];
+/// How many redirects within one node are followed.
+const MAX_REDIRECTS: usize = 3;
+
+/// The section `[client]` of a definition with this driver.
+#[derive(Deserialize)]
+pub struct Options {
+    /// The headers of all requests, by name.
+    #[serde(default)]
+    headers: BTreeMap<String, String>,
+    /// The user for basic authentication.
+    user: Option<String>,
+    /// The password of `user`, and the variable `password` of templates.
+    #[serde(default, deserialize_with = "typed::optional_text")]
+    password: Option<String>,
+    /// The section for each kind of operation.
+    #[serde(flatten)]
+    operations: toml::Table,
+}
+
+/// The driver for HTTP APIs: the request for each kind of operation that the definition describes.
+#[derive(Clone)]
+pub struct Http {
+    operations: Arc<BTreeMap<CallKind, Operation>>,
+    password: Option<String>,
+}
+
+impl Http {
+    /// Creates the driver after checking the operations.
+    ///
+    /// # Errors
+    /// If there is no operation, one needs more than a single request, or one has invalid templates or statuses.
+    pub fn new(options: Options) -> Result<Http, String> {
+        let Options { mut headers, user, password, operations: sections } = options;
+        if let Some(user) = &user {
+            let secret =
+                BASE64_STANDARD.encode(format!("{user}:{}", password.as_deref().unwrap_or_default()));
+            headers.insert("Authorization".to_owned(), format!("Basic {secret}"));
+        }
+        let mut operations = BTreeMap::new();
+        for (name, section) in sections {
+            let (kind, mut operation) = read_section(&name, section)?;
+            for (name, value) in &headers {
+                if !operation.headers.keys().any(|own| own.eq_ignore_ascii_case(name)) {
+                    operation.headers.insert(name.clone(), value.clone());
+                }
+            }
+            operation.check(password.as_deref()).map_err(|why| format!("[client.{name}] {why}"))?;
+            if operations.insert(kind, operation).is_some() {
+                return Err(format!("[client.{name}] is there twice, in different spellings: remove one"));
+            }
+        }
+        if operations.is_empty() {
+            return Err("[client] has no operation such as [client.read]".to_owned());
+        }
+        let misplaced = |(kind, operation): (&CallKind, &Operation)| {
+            operation.read_first && (*kind != CallKind::Cas || !operations.contains_key(&CallKind::Read))
+        };
+        if operations.iter().any(misplaced) {
+            return Err("`read_first` is only for [client.cas], and needs [client.read]".to_owned());
+        }
+        if password.is_some() && user.is_none() && !operations.values().any(|it| it.uses("password")) {
+            let header = "headers = { Authorization = \"Bearer {{ password }}\" }";
+            return Err(format!("[client] has a password that nothing sends: add `user`, or {header}"));
+        }
+        Ok(Http { operations: Arc::new(operations), password })
+    }
+}
+
+fn read_section(name: &str, section: toml::Value) -> Result<(CallKind, Operation), String> {
+    let names = |kinds: &[CallKind]| kinds.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(", ");
+    let is_named = |kind: &&CallKind| history::typed::name(kind.name()) == history::typed::name(name);
+    let Some(kind) = CALLS.iter().find(is_named) else {
+        return Err(format!(
+            "[client] has an unknown field {name:?}; this driver has headers, user and password, and makes one request for \
+             each of {}; other operations need a client program",
+            names(&CALLS)
+        ));
+    };
+    let operation: Operation =
+        section.try_into().map_err(|error| format!("[client.{name}] {}", error.message()))?;
+    if operation.knows_absence() && !CAN_BE_MISSING.contains(kind) {
+        let known = names(&CAN_BE_MISSING);
+        return Err(format!(
+            "[client.{name}] cannot have `missing`, only {known} can: list its statuses in `fail`"
+        ));
+    }
+    Ok((*kind, operation))
+}
+
+impl Driver for Http {
+    fn serves(&self) -> Vec<CallKind> {
+        self.operations.keys().copied().collect()
+    }
+
+    fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
+        let driver = self.clone();
+        Box::pin(async move {
+            let http = HttpConnection::open(endpoint.address).await?;
+            Ok(Box::new(Connection { http, driver, endpoint, is_reading_first: false }) as Box<dyn Client>)
+        })
+    }
+}
+
+struct Connection {
+    http: HttpConnection,
+    driver: Http,
+    endpoint: ClientEndpoint,
+    /// Whether the last call is a compare-and-set that has only read so far.
+    is_reading_first: bool,
+}
+
+impl Client for Connection {
+    fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
+        let call = call.clone();
+        Box::pin(async move { self.execute(&call).await.unwrap_or_else(|outcome| outcome) })
+    }
+
+    fn may_have_effect(&self) -> bool {
+        !self.is_reading_first
+    }
+
+    fn is_usable(&self) -> bool {
+        self.http.is_open()
+    }
+}
+
+impl Connection {
+    /// Executes a call. The error is the outcome if there was no response to interpret.
+    async fn execute(&mut self, call: &Call) -> Result<Outcome, Outcome> {
+        let operations = Arc::clone(&self.driver.operations);
+        let operation = operations.get(&call.kind()).ok_or(Outcome::Fail(FailReason::Unserved))?;
+        let mut read = None;
+        self.is_reading_first = operation.read_first;
+        if let (Call::Cas { key, expected, .. }, true) = (call, operation.read_first) {
+            let (first, operation) = (Call::Read { key: *key }, &operations[&CallKind::Read]);
+            let response = self.request(operation, &first, None).await?;
+            let failed = |why: String| Ok(Outcome::Fail(FailReason::Other(why)));
+            match response::outcome(operation, &first, &response) {
+                Outcome::Ok(Reply::Read(found)) if found == *expected => read = Some(response),
+                Outcome::Ok(_) => return failed("the register has another value".to_owned()),
+                other => return failed(format!("the read before it ended with {other}")),
+            }
+            self.is_reading_first = false;
+            self.reopen().await?;
+        }
+        let response = self.request(operation, call, read.as_ref()).await?;
+        Ok(response::outcome(operation, call, &response))
+    }
+
+    /// Opens a new connection if the server has closed this one after a response. No change is open at that time.
+    async fn reopen(&mut self) -> Result<(), Outcome> {
+        if !self.http.is_open() {
+            let opened = HttpConnection::open(self.endpoint.address).await;
+            self.http = opened.map_err(|_| Outcome::Fail(FailReason::Unreachable))?;
+        }
+        Ok(())
+    }
+
+    /// Sends the request of a call, and follows redirects within the node.
+    async fn request(
+        &mut self,
+        operation: &Operation,
+        call: &Call,
+        read: Option<&Response>,
+    ) -> Result<Response, Outcome> {
+        let failed = |why: String| Outcome::Fail(FailReason::Other(why));
+        let password = self.driver.password.clone().filter(|password| !password.is_empty());
+        let values = TemplateValues::of(call).with(self.driver.password.as_deref(), read);
+        let mut request = operation.request(&values).map_err(failed)?;
+        for _ in 0..=MAX_REDIRECTS {
+            let mut response = match self.http.send(request.clone()).await {
+                Ok(response) => response,
+                Err(error) if call.is_read() || error.kind() == io::ErrorKind::NotConnected => {
+                    return Err(Outcome::Fail(FailReason::Unreachable));
+                }
+                Err(error) => return Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
+            };
+            // Some services quote the request in an error, and the history quotes the error.
+            if let Some(password) = password.as_ref().filter(|_| response.status >= 300) {
+                response.text = response.text.replace(password, "…");
+            }
+            let Some((node, location)) = self.redirect(&request, &response) else { return Ok(response) };
+            match node {
+                Some(node) if node != self.endpoint.node => {
+                    return Err(Outcome::Fail(FailReason::NotLeader { hint: Some(node) }));
+                }
+                Some(_) => request.path = path_of(&location).to_owned(),
+                None => {
+                    let (status, host) = (response.status, excerpt(location.host().unwrap_or_default()));
+                    let place = format!("{}://{host}", location.scheme_str().unwrap_or("http"));
+                    return Err(failed(format!(
+                        "status {status}: {place} is not a node that serves plain HTTP"
+                    )));
+                }
+            }
+            self.reopen().await?;
+        }
+        Err(failed(format!("more than {MAX_REDIRECTS} redirects")))
+    }
+
+    /// Returns where a response sends a request that was not executed, and the node there. Requests go only to nodes.
+    fn redirect(&self, request: &Request, response: &Response) -> Option<(Option<NodeId>, Uri)> {
+        let location: Uri = response.headers.get("location")?.parse().ok()?;
+        // 302 may also lead to the result of a request that was executed.
+        let is_repeated = response.status == 302 && path_of(&location) == request.path;
+        let node = match location.host().map(|host| host.trim_matches(['[', ']'])) {
+            _ if location.scheme_str().is_some_and(|scheme| scheme != "http") => None,
+            None => Some(self.endpoint.node),
+            Some(host) if host == self.endpoint.address.ip().to_string() => Some(self.endpoint.node),
+            Some(host) => {
+                let mut nodes = self.endpoint.variables.nodes.iter();
+                nodes
+                    .find(|node| node.name == host || node.ip.to_string() == host)
+                    .map(|node| NodeId(node.id))
+            }
+        };
+        let is_elsewhere = node != Some(self.endpoint.node);
+        (MOVED.contains(&response.status) || (is_repeated && is_elsewhere)).then_some((node, location))
+    }
+}
+
+fn path_of(location: &Uri) -> &str {
+    location.path_and_query().map_or("/", |path| path.as_str())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::mock_server;
+    use super::*;
+    use history::{Key, ProcessId, Value};
+
+    const KEY: Key = Key(3);
+    const WRITE: Call = Call::Write { key: KEY, value: Value(1) };
+
+    fn http(toml: &str) -> Result<Http, String> {
+        Http::new(toml::from_str(toml).map_err(|error| error.to_string())?)
+    }
+
+    fn response(head: &str, body: &str) -> Vec<u8> {
+        format!("HTTP/1.1 {head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
+    }
+
+    #[test]
+    fn requests_contain_the_values_of_the_call_and_the_headers() {
+        let http = http(
+            "user = 'ann'\npassword = 1234\nheaders = { X-Tenant = 'a', X-Token = '{{ password }}' }\n\
+             CAS = { request = \"put /kv/k{{ key }}?old={{ expected }}\", body = '{\"new\": {{ value }}}' }\n\
+             next-id = { request = \"POST /ids\", headers = { x-tenant = 't{{ key }}' } }",
+        );
+        let http = http.unwrap();
+        assert_eq!(http.serves(), [CallKind::Cas, CallKind::NextId]);
+        let request = |call: Call| {
+            let values = TemplateValues::of(&call).with(http.password.as_deref(), None);
+            http.operations[&call.kind()].request(&values).unwrap()
+        };
+        let cas = request(Call::Cas { key: KEY, expected: None, new: Value(5) });
+        assert_eq!(
+            (cas.method.as_str(), &*cas.path, &*cas.body),
+            ("PUT", "/kv/k3?old=null", &b"{\"new\": 5}"[..])
+        );
+        let header = |name: &str| cas.headers[name].to_str().unwrap();
+        assert_eq!(["authorization", "x-tenant", "x-token"].map(header), ["Basic YW5uOjEyMzQ=", "a", "1234"]);
+        assert_eq!(request(Call::NextId { key: KEY }).headers["x-tenant"], "t3");
+    }
+
+    #[test]
+    fn invalid_operations_are_refused_with_the_reason() {
+        for (toml, why) in [
+            ("", "no operation such as [client.read]"),
+            ("reed = { request = \"GET /\" }", "unknown field \"reed\""),
+            ("txn = { request = \"GET /\" }", "other operations need a client program"),
+            ("read = { request = \"/kv\" }", "is not like \"GET /kv/{{ key }}\""),
+            ("read = { request = \"GET /{{ keys }}\" }", "variables are key, value and expected"),
+            ("read = { request = \"GET /kv/k#{{ key }}\" }", "such as %23 for #"),
+            ("read = { request = \"GET /kv/<{{ key }}>\" }", "a character that URLs cannot contain"),
+            ("write = { request = \"PUT /\", missing = [404] }", "list its statuses in `fail`"),
+            ("write = { request = \"PUT /\", fail = [4040] }", "4040 is not a status"),
+            ("write = { request = \"PUT /\", ok_if = \"rows == 1\" }", "rows is none of status, body, json"),
+            ("write = { request = \"PUT /\", ok_if = \"json.rows = 1\" }", "is not like \"json.rows == 1\""),
+            ("write = { request = \"PUT /\", headers = { \"a b\" = \"c\" } }", "the header \"a b\""),
+            ("password = \"a\"\nwrite = { request = \"PUT /\" }", "a password that nothing sends"),
+            ("write = { request = \"PUT /?{{ password }}\" }", "password, if [client] has one"),
+            ("cas = { request = \"PUT /\", read_first = true }", "needs [client.read]"),
+            ("read = { request = \"GET /\", result = \"v\" }", "write it with a slash as \"/v\""),
+            ("read = { request = \"GET /\", results = \"/v\" }", "unknown field `results`"),
+        ] {
+            let error = http(toml).err().unwrap();
+            assert!(error.contains(why), "{toml}: {error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_body_without_a_length_counts_only_if_its_end_is_visible() {
+        let driver = http("write = { request = 'PUT /' }\nread = { request = 'GET /' }").unwrap();
+        let read = Call::Read { key: KEY };
+        for (call, rest, expected) in [
+            (
+                &read,
+                "200 OK\r\n\r\n4",
+                "unknown: status 200: 4 (it has no Content-Length, and may be cut short)",
+            ),
+            (&read, "200 OK\r\n\r\n41\n", "ok 41"),
+            (&read, "200 OK\r\n\r\n\"41\"", "ok 41"),
+            (&WRITE, "200 OK\r\n\r\n", "unknown"),
+            (&WRITE, "200 OK\r\n\r\n{\"err", "unknown"),
+            (&WRITE, "200 OK\r\nContent-Length: 9\r\n\r\nok", "unknown"),
+            (&WRITE, "200 OK\r\n\r\n{}", "ok"),
+            (&WRITE, "204 No Content\r\n\r\n", "ok"),
+        ] {
+            let outcome =
+                mock_server::call(&driver, b"", &[format!("HTTP/1.0 {rest}").into_bytes()], call).await;
+            assert!(outcome.to_string().starts_with(expected), "{rest:?}: {outcome}");
+        }
+    }
+
+    #[tokio::test]
+    async fn redirects_are_followed_only_to_nodes_and_only_if_nothing_was_executed() {
+        let driver = http("write = { request = 'PUT /k' }").unwrap();
+        for (status, location, expected) in [
+            (308, "/k/", "ok"),
+            (307, "http://127.0.0.2:7000/k", "fail: not the leader, try n2"),
+            (302, "http://n2:7000/k", "fail: not the leader, try n2"),
+            (307, "https://n2/k", "fail: status 307: https://n2 is not a node that serves plain HTTP"),
+            (301, "http://other.invalid/k", "fail: status 301: http://other.invalid is not a node"),
+            (302, "/k", "unknown: status 302"),
+            (303, "http://n2:7000/k", "unknown: status 303"),
+        ] {
+            let responses =
+                [response(&format!("{status} X\r\nLocation: {location}"), ""), response("200 OK", "")];
+            let outcome = mock_server::call(&driver, b"", &responses, &WRITE).await;
+            assert!(outcome.to_string().starts_with(expected), "{status} {location}: {outcome}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_compare_and_set_can_read_the_version_first() {
+        let driver = http(
+            "read = { request = 'GET /' }\n\
+             cas = { request = 'PUT /', read_first = true, headers = { If-Match = '{{ read.headers.etag }}' } }",
+        );
+        let (driver, cas) =
+            (driver.unwrap(), Call::Cas { key: KEY, expected: Some(Value(1)), new: Value(2) });
+        for (head, found, expected) in [
+            ("200 OK\r\nETag: 7", "1", "ok"),
+            ("200 OK\r\nETag: 7", "5", "fail: the register has another value"),
+            ("200 OK", "1", "fail: \"{{ read.headers.etag }}\": undefined value"),
+            ("200 OK\r\nETag: 7", "?", "fail: the read before it ended with unknown"),
+        ] {
+            let responses = [response(head, found), response("200 OK", "")];
+            let outcome = mock_server::call(&driver, b"", &responses, &cas).await;
+            assert!(outcome.to_string().starts_with(expected), "{found}: {outcome}");
+        }
+        let read = [response("200 OK\r\nETag: 7", "1")];
+        assert!(!mock_server::abandon(&driver, b"", &[], &cas).await.may_have_effect());
+        assert!(mock_server::abandon(&driver, b"", &read, &cas).await.may_have_effect());
+    }
+
+    #[tokio::test]
+    async fn an_error_that_quotes_the_password_is_kept_without_it() {
+        let driver = http("password = 'sesame'\nwrite = { request = 'PUT /?t={{ password }}' }").unwrap();
+        let outcome = mock_server::call(&driver, b"", &[response("401 X", "sesame is wrong")], &WRITE).await;
+        assert_eq!(outcome.to_string(), "unknown: status 401: … is wrong");
+    }
+
+    #[tokio::test]
+    async fn a_server_may_close_the_connection_after_each_response() {
+        let driver = http("write = { request = \"PUT /\" }").unwrap();
+        let (done, not_sent) = (Outcome::Ok(Reply::Done), Outcome::Fail(FailReason::Unreachable));
+        for (head, is_open, second) in [
+            ("HTTP/1.1 200 OK", true, &done),
+            ("HTTP/1.1 200 OK\r\nConnection: close", false, &not_sent),
+            ("HTTP/1.0 200 OK", false, &not_sent),
+        ] {
+            // The server would answer two requests.
+            let responses = vec![format!("{head}\r\nContent-Length: 2\r\n\r\nok").into_bytes(); 2];
+            let (outcome, mut client) = mock_server::call_and_keep(&driver, b"", &responses, &WRITE).await;
+            assert_eq!((&outcome, client.is_usable()), (&done, is_open), "{head}");
+            let id = CallId { process: ProcessId(0), number: 2 };
+            assert_eq!(client.call(id, &WRITE).await, *second, "{head}");
+        }
+    }
+}

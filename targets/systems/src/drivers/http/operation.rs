@@ -1,0 +1,223 @@
+//! The section of a definition for one kind of operation, and the requests that it describes.
+
+use crate::drivers::http_connection::{Request, Response};
+use crate::typed;
+use history::{Call, Value};
+use hyper::Uri;
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
+use minijinja::{Environment, UndefinedBehavior, context};
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The variables of conditions.
+const CONDITION_VARIABLES: [&str; 7] = ["status", "body", "json", "headers", "key", "value", "expected"];
+
+/// The HTTP request for one kind of operation, such as `[client.read]`, and how to interpret the response. `request`, `body` and
+/// `headers` are templates with the variables of [`TemplateValues`].
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Operation {
+    /// The method and the path, such as `GET /kv/{{ key }}`.
+    request: String,
+    /// The body of the request.
+    #[serde(default)]
+    body: String,
+    /// The headers of the request, by name.
+    #[serde(default)]
+    pub headers: BTreeMap<String, String>,
+    /// Where the result is in the JSON of the response, such as `/data/value`. By default it is the whole response.
+    #[serde(default)]
+    pub result: String,
+    /// Statuses which mean that the object does not exist yet; for `contains`, that the value is not in the set. Then an
+    /// empty response with another successful status means that it is.
+    #[serde(default, deserialize_with = "typed::statuses")]
+    pub missing: Vec<u16>,
+    /// Statuses which mean that the operation was certainly not executed.
+    #[serde(default, deserialize_with = "typed::statuses")]
+    pub fail: Vec<u16>,
+    /// The condition under which the operation was executed.
+    pub ok_if: Option<Condition>,
+    /// The condition under which the operation was certainly not executed.
+    pub fail_if: Option<Condition>,
+    /// The condition that means the same as the statuses in `missing`.
+    pub missing_if: Option<Condition>,
+    /// Whether a compare-and-set first reads the register, for services that compare versions instead of values.
+    #[serde(default)]
+    pub read_first: bool,
+}
+
+/// An expression of Jinja about a response, such as `json.rows == 1`.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Condition {
+    expression: String,
+    variables: BTreeSet<String>,
+}
+
+impl TryFrom<String> for Condition {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Condition, String> {
+        let within_braces = text.trim().strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
+        let expression = within_braces.unwrap_or(&text).to_owned();
+        let compiled =
+            Environment::new().compile_expression(&expression).map(|it| it.undeclared_variables(false));
+        let variables =
+            compiled.map_err(|error| format!("{text:?} is not like \"json.rows == 1\": {error}"))?;
+        let variables: BTreeSet<String> = variables.into_iter().collect();
+        match variables.iter().find(|name| !CONDITION_VARIABLES.contains(&name.as_str())) {
+            Some(name) => Err(format!("{text:?}: {name} is none of {}", CONDITION_VARIABLES.join(", "))),
+            None => Ok(Condition { expression, variables }),
+        }
+    }
+}
+
+impl Condition {
+    /// Returns whether the condition has this variable.
+    pub fn uses(&self, variable: &str) -> bool {
+        self.variables.contains(variable)
+    }
+}
+
+/// The values of the variables in the templates of an [`Operation`].
+#[derive(Clone, Default)]
+pub struct TemplateValues<'a> {
+    key: u64,
+    /// The value to write, add or look for.
+    pub value: i64,
+    expected: Option<i64>,
+    /// The option `password` of the driver.
+    password: Option<&'a str>,
+    /// The response to the read before a compare-and-set.
+    read: Option<&'a Response>,
+}
+
+fn environment() -> Environment<'static> {
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment
+}
+
+fn variables_of(response: &Response) -> minijinja::Value {
+    let Response { status, headers, text, json, .. } = response;
+    context! { status, headers, body => text, json }
+}
+
+impl TemplateValues<'_> {
+    /// Returns the values of a call.
+    pub fn of(call: &Call) -> TemplateValues<'static> {
+        let key = call.key().map_or(0, |key| key.0);
+        let (value, expected) = match call {
+            Call::Write { value, .. }
+            | Call::Add { value, .. }
+            | Call::Remove { value, .. }
+            | Call::Contains { value, .. }
+            | Call::Append { value, .. }
+            | Call::Enqueue { value, .. } => (value.0, None),
+            Call::Increment { by, .. } => (*by, None),
+            Call::Cas { expected, new, .. } => (new.0, expected.map(|Value(value)| value)),
+            _ => (0, None),
+        };
+        TemplateValues { key, value, expected, password: None, read: None }
+    }
+
+    /// Adds the password, and the response to the read before a compare-and-set.
+    pub fn with<'a>(self, password: Option<&'a str>, read: Option<&'a Response>) -> TemplateValues<'a> {
+        TemplateValues { key: self.key, value: self.value, expected: self.expected, password, read }
+    }
+
+    /// Returns whether a response to the call meets a condition. It does not if the condition uses what the response lacks.
+    pub fn meet(&self, condition: &Condition, response: &Response) -> bool {
+        if (condition.uses("json") && response.json.is_none())
+            || (!response.is_whole && (condition.uses("json") || condition.uses("body")))
+        {
+            return false;
+        }
+        let TemplateValues { key, value, expected, .. } = self;
+        let (environment, values) =
+            (environment(), context! { key, value, expected, ..variables_of(response) });
+        let result = environment.compile_expression(&condition.expression).and_then(|it| it.eval(values));
+        result.is_ok_and(|result| result.is_true())
+    }
+
+    fn render(&self, template: &str) -> Result<String, String> {
+        let TemplateValues { key, value, .. } = self;
+        let expected = self.expected.map_or_else(|| "null".to_owned(), |value| value.to_string());
+        let password = self.password.map_or(minijinja::Value::UNDEFINED, minijinja::Value::from);
+        let read = self.read.map_or(minijinja::Value::UNDEFINED, variables_of);
+        environment().render_str(template, context! { key, value, expected, password, read }).map_err(
+            |error| {
+                let others = "password, if [client] has one; read, with `read_first`";
+                format!("{template:?}: {error}; variables are key, value and expected; {others}")
+            },
+        )
+    }
+}
+
+impl Operation {
+    /// Checks that requests can be created and are sent as they are written, and that the result can be found.
+    pub fn check(&self, password: Option<&str>) -> Result<(), String> {
+        let values = TemplateValues { password, ..TemplateValues::default() };
+        // What a read returns is not known yet.
+        let mut known = self.clone();
+        if self.read_first {
+            self.templates().try_for_each(|text| match environment().template_from_str(text) {
+                Ok(_) => Ok(()),
+                Err(error) => Err(format!("{text:?}: {error}")),
+            })?;
+            let texts = [&mut known.request, &mut known.body].into_iter().chain(known.headers.values_mut());
+            texts.filter(|text| uses(text, "read")).for_each(|text| "PUT /".clone_into(text));
+        }
+        let path = known.request(&values)?.path;
+        // What follows a `#` would not be sent, so that different keys could be the same object.
+        if path.contains('#') || path.parse::<Uri>().is_err() {
+            return Err(format!(
+                "request = {:?} has a character that URLs cannot contain: write it as a code, such as %23 for #",
+                self.request
+            ));
+        }
+        if !self.result.is_empty() && !self.result.starts_with('/') {
+            return Err(format!("result = {0:?}: write it with a slash as \"/{0}\"", self.result));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the definition says how the service reports an object that does not exist.
+    pub fn knows_absence(&self) -> bool {
+        !self.missing.is_empty() || self.missing_if.is_some()
+    }
+
+    /// Returns whether one of the templates has this variable.
+    pub fn uses(&self, variable: &str) -> bool {
+        self.templates().any(|text| uses(text, variable))
+    }
+
+    fn templates(&self) -> impl Iterator<Item = &String> {
+        [&self.request, &self.body].into_iter().chain(self.headers.values())
+    }
+
+    /// Returns the request for a call.
+    pub fn request(&self, values: &TemplateValues) -> Result<Request, String> {
+        let request = values.render(&self.request)?;
+        let words = request.split_once(' ').filter(|(_, path)| path.starts_with('/') && !path.contains(' '));
+        let (method, path) = words
+            .ok_or_else(|| format!("request = {:?} is not like \"GET /kv/{{{{ key }}}}\"", self.request))?;
+        let method = method.to_ascii_uppercase().parse();
+        let method =
+            method.map_err(|_| format!("{:?} begins with no HTTP method such as GET", self.request))?;
+        let mut headers = HeaderMap::new();
+        for (name, template) in &self.headers {
+            // Without the value, which may be a password.
+            let invalid = || format!("the header {name:?} has a character that HTTP does not allow there");
+            let value = HeaderValue::try_from(values.render(template)?).map_err(|_| invalid())?;
+            headers.insert(HeaderName::try_from(name).map_err(|_| invalid())?, value);
+        }
+        Ok(Request { method, path: path.to_owned(), headers, body: values.render(&self.body)?.into() })
+    }
+}
+
+fn uses(template: &str, variable: &str) -> bool {
+    environment()
+        .template_from_str(template)
+        .is_ok_and(|it| it.undeclared_variables(false).contains(variable))
+}

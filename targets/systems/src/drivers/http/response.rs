@@ -1,0 +1,417 @@
+//! What a response says about an operation: done, certainly not done, or neither.
+//!
+//! A status of 2xx alone proves nothing: services report errors, missed conditions and queued requests with it. So a response
+//! counts as a success only if every part of it is understood, or if the definition says how to recognise one.
+
+use super::operation::{Operation, TemplateValues};
+use crate::drivers::excerpt;
+use crate::drivers::http_connection::Response;
+use crate::json_lines;
+use history::{Call, FailReason, Outcome, Reply, UnknownReason};
+use serde_json::Value as Json;
+
+/// The statuses by which a server reports that it has finished a request. 202 only means that it was accepted.
+const FINISHED: [u16; 5] = [200, 201, 203, 204, 205];
+/// The statuses by which services report a condition that was not met.
+const CONFLICTS: [u16; 2] = [409, 412];
+/// Words that mean success, as a text or as the name of a field that is true.
+const DONE: &[&str] = &[
+    "ok",
+    "true",
+    "done",
+    "success",
+    "successful",
+    "succeeded",
+    "applied",
+    "committed",
+    "created",
+    "updated",
+    "stored",
+    "saved",
+    "set",
+    "written",
+    "added",
+    "removed",
+    "deleted",
+    "swapped",
+];
+/// The ends of the names of fields with a number of changed objects.
+const COUNTS: &[&str] = &["rows", "count", "changed", "changes", "affected", "modified"];
+/// The ends of the names of fields that describe an object or a request, and say nothing about success.
+const DETAILS: &[&str] = &[
+    "key",
+    "value",
+    "id",
+    "name",
+    "node",
+    "version",
+    "revision",
+    "rev",
+    "etag",
+    "index",
+    "term",
+    "offset",
+    "seq",
+    "length",
+    "size",
+    "time",
+    "timestamp",
+    "took",
+    "ttl",
+];
+/// What to do if a response is not understood.
+const CONDITIONS: &str = "`ok_if`, `fail_if` and `missing_if` in the definition can say what it means";
+
+/// What a part of a response says about a change. Of several parts, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Meaning {
+    Nothing,
+    Done,
+    Unclear,
+}
+
+/// Returns the outcome of a call that has got this response. Any other than a success quotes the response.
+pub fn outcome(operation: &Operation, call: &Call, response: &Response) -> Outcome {
+    let quoted = format!("status {}: {}", response.status, excerpt(&response.text));
+    match interpret(operation, call, response) {
+        Ok(Some(reply)) => Outcome::Ok(reply),
+        Ok(None) => Outcome::Fail(FailReason::Other(quoted)),
+        Err(why) if why.is_empty() => Outcome::Unknown(UnknownReason::Other(quoted)),
+        Err(why) => Outcome::Unknown(UnknownReason::Other(format!("{quoted} ({why})"))),
+    }
+}
+
+/// Returns the reply; `None` if the call certainly had no effect. The error is what leaves the outcome open, unless the status
+/// shows that.
+fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<Option<Reply>, String> {
+    let values = TemplateValues::of(call);
+    let holds = |condition: &Option<_>| condition.as_ref().is_some_and(|it| values.meet(it, response));
+    let status = response.status;
+    let is_finished =
+        FINISHED.contains(&status) || operation.ok_if.as_ref().is_some_and(|it| it.uses("status"));
+    let (is_missing, has_failed) = (holds(&operation.missing_if), holds(&operation.fail_if));
+    if operation.missing.contains(&status) || (is_missing && !has_failed) {
+        return Ok(Some(match call {
+            Call::Contains { .. } => Reply::Is(false),
+            _ => reply(call, &Json::Null)?,
+        }));
+    }
+    if operation.fail.contains(&status) {
+        return Ok(None);
+    }
+    let is_confirmed = is_finished && holds(&operation.ok_if);
+    match (has_failed, is_confirmed) {
+        (true, true) => return Err("both `ok_if` and `fail_if` hold".to_owned()),
+        (true, false) => return Ok(None),
+        (false, true) if !has_result(call) => return Ok(Some(Reply::Done)),
+        (false, _) => {}
+    }
+    let is_error = !is_finished || response.json.as_ref().is_some_and(|json| reports_error("", json));
+    // A read has no effect, whatever went wrong.
+    if !is_confirmed && call.is_read() && (is_error || operation.ok_if.is_some()) {
+        return Ok(None);
+    }
+    if !is_confirmed && !is_finished {
+        return Err(String::new());
+    }
+    if !response.is_whole {
+        return Err("it has no Content-Length, and may be cut short".to_owned());
+    }
+    if !is_confirmed && operation.ok_if.is_some() {
+        return Err("`ok_if` does not hold, or uses a field that is not there".to_owned());
+    }
+    let body = response.json.clone().unwrap_or_else(|| Json::from(response.text.trim()));
+    // So that a misspelt path is not taken for a missing object.
+    let result = body.pointer(&operation.result).ok_or_else(|| format!("it has no {}", operation.result))?;
+    let result = numbers(result.clone());
+    if has_result(call) {
+        let is_empty =
+            result.is_null() || result == Json::Array(Vec::new()) || result == 0 || result == false;
+        return match call {
+            _ if !is_confirmed && (is_error || is_empty && has_message("", &body)) => {
+                Err(CONDITIONS.to_owned())
+            }
+            Call::Contains { .. } if operation.knows_absence() && result == "" => Ok(Some(Reply::Is(true))),
+            _ => reply(call, &result).map(Some),
+        };
+    }
+    // Many services report with the status 200 that the register had another value.
+    if matches!(call, Call::Cas { .. }) && result == false && !has_message("", &body) {
+        return Ok(None);
+    }
+    (!is_error && is_done(operation, call, &result))
+        .then_some(Some(Reply::Done))
+        .ok_or_else(|| CONDITIONS.to_owned())
+}
+
+/// Returns whether the result of a change says that it was executed.
+fn is_done(operation: &Operation, call: &Call, result: &Json) -> bool {
+    let is_cas = matches!(call, Call::Cas { .. });
+    match result {
+        // Another number may be the value that was found. 0 may be a count, or the code for no error.
+        Json::Number(number) if is_cas => number.as_i64() == Some(1),
+        Json::Number(number) => {
+            number.as_i64().is_some_and(|it| it > 0 || it == TemplateValues::of(call).value)
+        }
+        _ => match meaning("", result) {
+            Meaning::Done => true,
+            Meaning::Unclear => false,
+            Meaning::Nothing if !operation.result.is_empty() => false,
+            // Some services leave out what is false.
+            Meaning::Nothing if is_cas && *result != "" => {
+                operation.fail_if.is_some() || operation.fail.iter().any(|status| CONFLICTS.contains(status))
+            }
+            Meaning::Nothing => true,
+        },
+    }
+}
+
+/// Returns what the field with this name, in lower case, says about a change.
+fn meaning(name: &str, json: &Json) -> Meaning {
+    let is = |ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
+    match json {
+        Json::Null => Meaning::Nothing,
+        Json::Array(_) | Json::Object(_) => {
+            parts(name, json).iter().map(|(name, part)| meaning(name, part)).max().unwrap_or(Meaning::Nothing)
+        }
+        _ if is_error_name(name) => match is_set(json) {
+            true => Meaning::Unclear,
+            false => Meaning::Nothing,
+        },
+        Json::Bool(true) if name.is_empty() || name == "result" || DONE.contains(&name) => Meaning::Done,
+        Json::String(text) if DONE.contains(&text.to_ascii_lowercase().as_str()) => Meaning::Done,
+        Json::String(text) if text.is_empty() => Meaning::Nothing,
+        Json::Number(count) if is(COUNTS) || DONE.contains(&name) => match count.as_u64() {
+            Some(1..) => Meaning::Done,
+            _ => Meaning::Unclear,
+        },
+        Json::String(_) | Json::Number(_) if is(DETAILS) => Meaning::Nothing,
+        _ => Meaning::Unclear,
+    }
+}
+
+/// Returns the fields of an object with their names in lower case, or the elements of a list with the name of the list.
+fn parts<'a>(name: &str, json: &'a Json) -> Vec<(String, &'a Json)> {
+    match json {
+        Json::Object(fields) => fields.iter().map(|(name, part)| (name.to_ascii_lowercase(), part)).collect(),
+        // The elements of a read are many, and only numbers.
+        Json::Array(list) if list.len() > 100 && list.iter().all(Json::is_number) => {
+            vec![(name.to_owned(), &list[0])]
+        }
+        Json::Array(list) => list.iter().map(|part| (name.to_owned(), part)).collect(),
+        _ => Vec::new(),
+    }
+}
+
+fn is_error_name(name: &str) -> bool {
+    name.starts_with("err") || ["error", "exception", "fail"].iter().any(|word| name.contains(word))
+}
+
+fn is_set(json: &Json) -> bool {
+    let is_empty =
+        json.as_array().is_some_and(Vec::is_empty) || json.as_object().is_some_and(|it| it.is_empty());
+    !(is_empty || json.is_null() || *json == false || *json == 0 || *json == "")
+}
+
+/// Returns whether a field, or one within it, reports an error.
+fn reports_error(name: &str, json: &Json) -> bool {
+    (is_error_name(name) && is_set(json))
+        || (["ok", "success"].contains(&name) && *json == false)
+        || (name == "status" && json.as_str().is_some_and(|text| is_error_name(&text.to_ascii_lowercase())))
+        || parts(name, json).iter().any(|(name, part)| reports_error(name, part))
+}
+
+/// Returns whether a field has an error or a text that is not understood, which may say why there is no result.
+fn has_message(name: &str, json: &Json) -> bool {
+    let is_text = numbers(json.clone()).is_string() && meaning(name, json) == Meaning::Unclear;
+    is_text
+        || (is_error_name(name) && is_set(json))
+        || parts(name, json).iter().any(|(name, part)| has_message(name, part))
+}
+
+/// Returns whether the reply to a call has a value.
+fn has_result(call: &Call) -> bool {
+    call.is_read() || matches!(call, Call::Dequeue { .. } | Call::Drain { .. } | Call::NextId { .. })
+}
+
+fn reply(call: &Call, result: &Json) -> Result<Reply, String> {
+    match call {
+        Call::Count { .. } if result.is_null() => Ok(Reply::Count(0)),
+        _ => json_lines::reply(call, result).ok_or_else(|| format!("it is not a result of {call}")),
+    }
+}
+
+/// Converts texts that are numbers or truth values, as many services return them.
+fn numbers(result: Json) -> Json {
+    match result {
+        Json::String(text) => match (text.parse::<i64>(), text.to_ascii_lowercase().parse::<bool>()) {
+            (Ok(number), _) => Json::from(number),
+            (_, Ok(truth)) => Json::from(truth),
+            _ => Json::String(text),
+        },
+        Json::Array(list) => list.into_iter().map(numbers).collect(),
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Key, Value};
+
+    const KEY: Key = Key(3);
+    const READ: Call = Call::Read { key: KEY };
+    const WRITE: Call = Call::Write { key: KEY, value: Value(5) };
+    const CAS: Call = Call::Cas { key: KEY, expected: None, new: Value(5) };
+
+    /// Checks for each of some options, statuses and bodies how the outcome of the call begins.
+    fn check(call: &Call, cases: &[(&str, u16, &str, &str)]) {
+        for (options, status, body, expected) in cases {
+            let operation: Operation = toml::from_str(&format!("request = \"GET /\"\n{options}")).unwrap();
+            let response = Response::new(*status, Default::default(), body.as_bytes(), true);
+            let outcome = outcome(&operation, call, &response);
+            assert!(outcome.to_string().starts_with(expected), "{options} {status} {body}: {outcome}");
+            assert!(outcome.is_ok() || outcome.to_string().contains(body.trim()), "{outcome} lacks {body}");
+        }
+    }
+
+    #[test]
+    fn a_write_is_done_only_if_the_response_says_so() {
+        for body in [
+            "",
+            "true",
+            "5",
+            "OK\n",
+            "{}",
+            r#"{"ok": true, "id": "k3", "rev": "1-a"}"#,
+            r#"{"results": [{"last_insert_id": 7, "rows_affected": 1}], "time": 0.1}"#,
+            r#"{"key": "k3", "value": 5, "error": null}"#,
+        ] {
+            check(&WRITE, &[("", 200, body, "ok")]);
+        }
+        for body in [
+            "false",
+            "0",
+            "-1",
+            "ERR read only",
+            "<html>Sign in</html>",
+            r#"{"results": [{"error": "database is locked"}]}"#,
+            r#"{"data": null, "errors": [{"message": "timeout"}]}"#,
+            r#"{"success": false}"#,
+            r#"{"status": "queued", "id": 7}"#,
+            r#"{"accepted": true}"#,
+            r#"{"code": 503}"#,
+            r#"{"rows_affected": 0}"#,
+            r#"{"message": "no quorum"}"#,
+        ] {
+            check(&WRITE, &[("", 200, body, "unknown")]);
+        }
+    }
+
+    #[test]
+    fn the_status_and_the_result_of_a_write_must_agree() {
+        let rows = "result = \"/rows\"";
+        check(
+            &WRITE,
+            &[
+                ("", 204, "", "ok"),
+                ("", 202, r#"{"ok": true}"#, "unknown"),
+                ("", 207, "", "unknown"),
+                ("", 503, "", "unknown"),
+                ("fail = [409, 208.0]", 208, "", "fail"),
+                ("fail = 409", 409, "", "fail"),
+                (rows, 200, r#"{"rows": 1, "server": "a"}"#, "ok"),
+                (rows, 200, r#"{"rows": null}"#, "unknown"),
+                (rows, 200, r#"{"rows": 1, "error": "commit failed"}"#, "unknown"),
+                (rows, 200, r#"{"error": "busy"}"#, "unknown"),
+            ],
+        );
+    }
+
+    #[test]
+    fn a_compare_and_set_needs_a_clear_answer() {
+        let done = "result = \"/ok\"";
+        check(
+            &CAS,
+            &[
+                ("", 200, "true", "ok"),
+                ("", 200, "", "ok"),
+                ("", 200, "False", "fail"),
+                ("", 200, "0", "unknown"),
+                ("", 200, "4", "unknown"),
+                ("", 200, r#"{"header": {"revision": "7"}}"#, "unknown"),
+                ("", 200, r#"{"value": 4}"#, "unknown"),
+                ("fail = [409]", 200, r#"{"value": 5}"#, "ok"),
+                (done, 200, r#"{"ok": true}"#, "ok"),
+                (done, 200, r#"{"ok": false}"#, "fail"),
+                (done, 200, r#"{"ok": false, "reason": "timeout"}"#, "unknown"),
+                (done, 200, "{}", "unknown"),
+            ],
+        );
+    }
+
+    #[test]
+    fn conditions_decide_by_the_body() {
+        let rows = "ok_if = 'json.rows == 1'\nfail_if = 'json.rows == 0'";
+        check(
+            &CAS,
+            &[
+                (rows, 200, r#"{"rows": 1, "note": "any"}"#, "ok"),
+                (rows, 200, r#"{"rows": 0}"#, "fail"),
+                (rows, 200, r#"{"error": "busy"}"#, "unknown"),
+                (rows, 202, r#"{"rows": 1}"#, "unknown"),
+                ("ok_if = 'status == 202'", 202, "", "ok"),
+                ("ok_if = '{{ json.value == value }}'", 200, r#"{"value": 5}"#, "ok"),
+                ("fail_if = 'not json.applied'", 500, r#"{"error": "timeout"}"#, "unknown"),
+                ("fail_if = 'json.applied is undefined'", 502, "<html>", "unknown"),
+                ("fail_if = '\"conflict\" in body'", 500, "a conflict", "fail"),
+                ("ok_if = 'true'\nfail_if = 'true'", 200, "", "unknown"),
+            ],
+        );
+    }
+
+    #[test]
+    fn a_read_finds_nothing_only_if_the_response_says_so() {
+        let value = "result = \"/data/value\"";
+        let absent = "result = \"/value\"\nmissing_if = 'json.error == \"no such key\"'";
+        check(
+            &READ,
+            &[
+                ("", 200, "41\n", "ok 41"),
+                ("", 200, "null", "ok nil"),
+                ("", 200, "<html>", "unknown"),
+                ("", 200, "", "unknown"),
+                ("", 202, "41", "fail"),
+                ("", 404, "not found", "fail"),
+                ("missing = [404]", 404, "not found", "ok nil"),
+                (value, 200, r#"{"data": {"value": "41"}, "note": "any"}"#, "ok 41"),
+                (value, 200, r#"{"data": {"key": "k3", "value": null}}"#, "ok nil"),
+                (value, 200, r#"{"data": {"value": null}, "errors": ["no leader"]}"#, "fail"),
+                (value, 200, r#"{"data": {"value": 0}, "message": "no leader"}"#, "unknown"),
+                (value, 200, r#"{"value": 41}"#, "unknown"),
+                (absent, 200, r#"{"error": "no such key"}"#, "ok nil"),
+                (absent, 200, r#"{"error": "no leader"}"#, "fail"),
+                (absent, 200, r#"{"value": 41}"#, "ok 41"),
+            ],
+        );
+        check(&Call::Elements { key: KEY }, &[("", 200, "[1, \"2\"]", "ok [1 2]")]);
+        let empty = r#"{"value": null, "error": "timeout"}"#;
+        check(&Call::Dequeue { key: KEY }, &[("result = \"/value\"", 200, empty, "unknown")]);
+    }
+
+    #[test]
+    fn a_status_can_mean_that_a_value_is_not_in_the_set() {
+        let missing = "missing = [404]";
+        check(
+            &Call::Contains { key: KEY, value: Value(5) },
+            &[
+                (missing, 404, "not found", "ok false"),
+                (missing, 200, "", "ok true"),
+                (missing, 200, "false", "ok false"),
+                (missing, 200, "null", "unknown"),
+                ("", 200, "", "unknown"),
+                ("", 404, "", "fail"),
+            ],
+        );
+    }
+}

@@ -1,0 +1,186 @@
+//! One running client program.
+
+use crate::drivers::{ClientEndpoint, MAX_RESPONSE, excerpt};
+use crate::json_lines;
+use crate::variables::Variables;
+use history::{Call, FailReason, Outcome, UnknownReason};
+use serde_json::json;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+
+/// How much of the end of `client.log` is searched for the last message of a program, in bytes.
+const LOG_TAIL: u64 = 4096;
+/// How long a program may report only unknown outcomes until it is replaced: it may never connect again by itself.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// A running client program. It is killed when this is dropped.
+pub struct Program {
+    child: Child,
+    requests: ChildStdin,
+    responses: BufReader<ChildStdout>,
+    /// The part of the next line that was read so far.
+    line: Vec<u8>,
+    /// The file with its standard error, and the length that the file had before.
+    log: (File, u64),
+    /// The number of the last request.
+    id: u64,
+    state: State,
+    /// Whether it was asked to acquire a lock. It may hold that in the name of its client, so no other client can take it over.
+    has_locked: bool,
+    /// Since when all its outcomes were unknown.
+    unknown_since: Option<Instant>,
+    /// The variables of the node when the program last had a success. Each start of the node has its own.
+    node: Arc<Variables>,
+}
+
+/// What a program can do next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// It waits for a request.
+    Idle,
+    /// It owes the response to the last request.
+    Busy,
+    /// It must be replaced.
+    Spent,
+}
+
+impl Program {
+    /// Starts a program and lets it prepare. `tribunal` is the path of this program, which makes sure that it ends with the run.
+    pub async fn start(
+        command: &[String],
+        tribunal: &Path,
+        endpoint: &ClientEndpoint,
+    ) -> io::Result<Program> {
+        let variables = &endpoint.variables;
+        let command = variables.render_all(command).map_err(io::Error::other)?;
+        let log_path = endpoint.directory.join("client.log");
+        let failed = |doing: String| {
+            move |error: io::Error| io::Error::new(error.kind(), format!("cannot {doing}: {error}"))
+        };
+        let log = File::options().create(true).append(true).read(true).open(&log_path);
+        let log = log.map_err(failed(format!("open {}", log_path.display())))?;
+        let length = log.metadata()?.len();
+        let mut child = Command::new(tribunal);
+        child.args(["agent", "--tie", &std::process::id().to_string(), "--"]).args(command);
+        child.current_dir(&variables.home).kill_on_drop(true);
+        let child = child.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log.try_clone()?).spawn();
+        let doing = format!("start the client program in {}", variables.home.display());
+        let mut child = child.map_err(failed(doing))?;
+        let missing = || io::Error::other("the client has no standard input or output");
+        let mut program = Program {
+            requests: child.stdin.take().ok_or_else(missing)?,
+            responses: BufReader::new(child.stdout.take().ok_or_else(missing)?),
+            child,
+            line: Vec::new(),
+            log: (log, length),
+            id: 0,
+            state: State::Idle,
+            has_locked: false,
+            unknown_since: None,
+            node: Arc::clone(variables),
+        };
+        let nodes: Vec<&String> = variables.nodes.iter().map(|node| &node.name).collect();
+        let setup = json!({"id": 0, "f": "setup", "node": endpoint.node.to_string(), "nodes": nodes});
+        let line = program.exchange(&format!("{setup}\n")).await?;
+        // The setup has no result, like a write.
+        let accepted = json_lines::acknowledged(0, &line);
+        accepted.map_err(|why| io::Error::other(format!("the client's setup failed: {why}")))?;
+        Ok(program)
+    }
+
+    /// Returns what the program can do next for its client.
+    pub fn state(&self) -> State {
+        self.state
+    }
+
+    /// Returns what the program can do next for another client.
+    pub fn state_for_others(&self) -> State {
+        if self.has_locked { State::Spent } else { self.state }
+    }
+
+    /// Lets the program execute a call on the node with these variables.
+    pub async fn execute(&mut self, call: &Call, node: &Arc<Variables>) -> Outcome {
+        let Some(request) = json_lines::request(self.id + 1, call) else {
+            return Outcome::Fail(FailReason::Unserved);
+        };
+        self.id += 1;
+        self.has_locked |= matches!(call, Call::Acquire { .. });
+        let outcome = match self.exchange(&request).await {
+            Ok(line) => json_lines::outcome(self.id, call, &line),
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => {
+                Outcome::Fail(FailReason::Other(error.to_string()))
+            }
+            Err(error) => Outcome::Unknown(UnknownReason::Other(error.to_string())),
+        };
+        if outcome.is_ok() {
+            self.node = Arc::clone(node);
+        }
+        self.unknown_since = outcome.is_unknown().then(|| self.unknown_since.unwrap_or_else(Instant::now));
+        // Its connection may have ended with an earlier process of the node.
+        if !Arc::ptr_eq(&self.node, node)
+            || self.unknown_since.is_some_and(|since| since.elapsed() > PATIENCE)
+        {
+            self.state = State::Spent;
+        }
+        outcome
+    }
+
+    /// Writes a line to the program, and returns the line that it writes next. The error `NotConnected` means that the program had
+    /// exited before, so that it did not read the line.
+    async fn exchange(&mut self, request: &str) -> io::Result<String> {
+        // If this is dropped, the program may have got a part of the line.
+        self.state = State::Spent;
+        let written = self.requests.write_all(request.as_bytes()).await;
+        if written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
+            return Err(self.exit_error(io::ErrorKind::NotConnected).await);
+        }
+        written?;
+        self.state = State::Busy;
+        self.response().await
+    }
+
+    /// Reads the line that the program owes. If this is dropped, the next call continues with the same line.
+    pub async fn response(&mut self) -> io::Result<String> {
+        let left = MAX_RESPONSE.saturating_sub(self.line.len()) as u64;
+        let read = (&mut self.responses).take(left).read_until(b'\n', &mut self.line).await;
+        self.state = State::Spent;
+        read?;
+        if self.line.is_empty() {
+            return Err(self.exit_error(io::ErrorKind::Other).await);
+        }
+        let line = String::from_utf8_lossy(&std::mem::take(&mut self.line)).into_owned();
+        // After any other line, responses and requests would be out of step.
+        if line.ends_with('\n') && json_lines::answers(self.id, &line) {
+            self.state = State::Idle;
+        }
+        Ok(line)
+    }
+
+    /// Waits until the program has exited, and says why it did.
+    async fn exit_error(&mut self, kind: io::ErrorKind) -> io::Error {
+        let status = match self.child.wait().await {
+            Ok(status) => status,
+            Err(error) => return error,
+        };
+        let tail = self.log_tail().unwrap_or_default();
+        let reason =
+            tail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it wrote no error message");
+        io::Error::new(kind, format!("the client exited: {status}: {}", excerpt(reason)))
+    }
+
+    /// Returns the end of what the programs of this node have written to standard error since the start of this one.
+    fn log_tail(&self) -> io::Result<String> {
+        let (log, before) = &self.log;
+        let begin = log.metadata()?.len().saturating_sub(LOG_TAIL).max(*before);
+        let mut tail = [0; LOG_TAIL as usize];
+        let length = log.read_at(&mut tail, begin)?;
+        Ok(String::from_utf8_lossy(&tail[..length]).into_owned())
+    }
+}
