@@ -278,6 +278,42 @@ fn nats_streams() {
 }
 
 #[test]
+fn a_consumer_of_a_whole_stream_skips_no_message() {
+    use Verdict::{Invalid, Valid};
+    let published: String = (1..=5).map(|at| format!("0 invoke publish {at}\n0 ok publish {at}\n")).collect();
+    // Each call is a consumer with the messages that it got, or with `?` for an unknown outcome.
+    for (calls, expected) in [
+        ("1:1 2 3 4 5, 2:1 2 4 5", Invalid),
+        ("2:1, 2:5, 1:1 2, 1:3 4 5", Invalid),
+        ("1:1 3 4 5, 2:1 2 3 5", Invalid),
+        ("1:1 2 3 4 5, 2:?, 3:1 2, 3:?, 3:3 5", Invalid),
+        // A consumer may begin late, stop early, and get a message again.
+        ("1:1 2 3 4 5, 2:3 4, 3:1 2, 3:1 3", Valid),
+        // The call of unknown outcome may have taken the message.
+        ("1:1 2 3 4 5, 2:1 2, 2:?, 2:4 5", Valid),
+        // The client got it before it continued as a new process.
+        ("1:1 2 3 4 5, 2:1 2 3, 2:?, 7:1 4 5", Valid),
+        // The consumers share the messages, and one is delivered twice.
+        ("1:1 3 5, 2:2 4", Valid),
+        ("1:1 3 5, 2:1 2 4", Valid),
+    ] {
+        let call = |call: &str| match call.split_once(':').unwrap() {
+            (process, "?") => format!("{process} invoke fetch\n{process} info fetch\n"),
+            (process, all) => format!("{process} invoke fetch\n{process} ok fetch [{all}]\n"),
+        };
+        let (actual, why) =
+            verdict(&format!("{published}{}", calls.split(", ").map(call).collect::<String>()), "");
+        assert_eq!(actual, expected, "{calls}: {why}");
+    }
+    // A message that was published at the same time as the last one of a consumer may come after it.
+    let start = "0 invoke publish 1\n0 ok publish 1\n0 invoke publish 2\n";
+    let end = "3 ok publish 3\n1 invoke fetch\n1 ok fetch [1 2 3]\n2 invoke next-message\n2 ok next-message 1\n\
+               2 invoke next-message\n2 ok next-message 3";
+    let (second, third) = ("0 ok publish 2\n", "3 invoke publish 3\n");
+    check("", &format!("{start}{third}{second}{end}"), &format!("{start}{second}{third}{end}"));
+}
+
+#[test]
 fn queues_of_rabbitmq_and_hazelcast() {
     let start = "0 invoke enqueue 1\n0 ok enqueue 1\n0 invoke enqueue 2\n0 ok enqueue 2\n1 invoke dequeue\n1 ok dequeue 1\n\
                  1 invoke dequeue\n1 fail dequeue; :error :empty\n1 invoke drain\n1 ok drain ";

@@ -30,6 +30,7 @@ mod records;
 mod replies;
 mod rows;
 mod sessions;
+mod stream;
 mod write;
 
 use crate::jsonl::{self, ReadError, Torn};

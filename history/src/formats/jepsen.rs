@@ -9,16 +9,16 @@ use super::dialect::Survey;
 use super::lexer::{Syntax, Tape};
 use super::numbering::{Numbering, RecordLabels, SourceRecord, in_record};
 use super::order::IndexOrder;
-use super::processes::GATHERER;
 use super::record::{Record, RecordType, SourceProcess, natural};
 use super::records::{FileEnd, Piece, Records};
 use super::rows::Rows;
+use super::stream::Stream;
 use super::{Options, ReadError, Scanned, forms};
 use crate::jsonl::Torn;
 use crate::pieces::PieceSource;
-use crate::{Call, Event, Key, Reply, Time, TimedEvent, Value};
+use crate::{Event, Key, Time, TimedEvent};
 use rustc_hash::{FxHashMap, FxHashSet};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The maximum number of records that are buffered until the dialect is known.
 const MAX_RECORDS: usize = 10_000;
@@ -112,8 +112,8 @@ pub(super) struct RecordConverter<'v> {
     skipped: u64,
     /// The completions to add at the end of the history.
     pub(super) late: Vec<DeferredCompletion>,
-    /// The messages that clients fetched from a stream in batches, if any.
-    pub(super) fetched: Option<BTreeSet<Value>>,
+    /// The messages that clients published to a stream and fetched from it.
+    pub(super) stream: Stream,
     /// The rows with timestamps that calls returned, if any.
     pub(super) rows: Rows,
     /// The operations that the history leaves out because they concern no object: their number by function.
@@ -145,7 +145,7 @@ impl<'v> RecordConverter<'v> {
             numbering: Numbering::new(),
             skipped: 0,
             late: Vec::new(),
-            fetched: None,
+            stream: Stream::default(),
             rows: Rows::default(),
             ignored: BTreeMap::new(),
             visit,
@@ -176,13 +176,8 @@ impl<'v> RecordConverter<'v> {
             self.add_event_of(line, source_record, false, event)?;
         }
         self.add_rows()?;
-        if torn.is_none()
-            && let Some(all) = self.fetched.take()
-        {
-            let reply = Reply::List(all.into_iter().collect());
-            self.add_operation(0, GATHERER, Call::Elements { key: Key(0) }, reply)?;
-        }
-        let warnings = self.warnings();
+        let skipped = if torn.is_none() { self.add_fetched()? } else { None };
+        let warnings = self.warnings().into_iter().chain(skipped).collect();
         let (names, labels) = (self.calls.names, self.numbering.finish());
         Ok(Scanned { torn, names, skipped: self.skipped, labels, warnings })
     }

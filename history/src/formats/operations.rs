@@ -11,7 +11,6 @@ use crate::{
     Call, Event, FailReason, Key, Malformed, Mop, MopResult, NodeId, Outcome, Phase, ProcessId, Reply,
     TimedEvent, UnknownReason,
 };
-use std::collections::BTreeSet;
 
 /// Removes the registers that a transaction read as nil. In files without invocations, nil may be a placeholder for a
 /// missing result; Elle infers nothing from it either.
@@ -48,6 +47,11 @@ impl RecordConverter<'_> {
             self.begin_rows(process);
         }
         let Request::Call(invocation) = request else { return Ok(()) };
+        if let Call::Add { value, .. } = invocation.call
+            && record.f.and_then(|f| tape.word(f)) == Some(b"publish")
+        {
+            self.stream.publish(process, value);
+        }
         let call = match (
             &invocation.call,
             self.calls.dialect.completions_only && record.kind(tape) == Ok(RecordType::Ok),
@@ -82,9 +86,10 @@ impl RecordConverter<'_> {
             );
             return Err(self.malformed(line, why));
         };
+        self.stream.complete(process, kind);
         let invocation = match request {
             Request::Call(invocation) => invocation,
-            Request::Fetch => return self.fetch(kind, tape, record).map_err(garbled),
+            Request::Fetch => return self.fetch(process, kind, tape, record).map_err(garbled),
             Request::Rows => return self.collect_rows(process, kind, tape, record).map_err(garbled),
             Request::Ignored => return Ok(()),
         };
@@ -224,17 +229,15 @@ impl RecordConverter<'_> {
         Ok(())
     }
 
-    /// Collects messages of a stream that several clients fetch in batches of their own: only the union of all
-    /// batches can be compared with the published messages.
-    fn fetch(&mut self, kind: RecordType, tape: &Tape, record: &Record) -> Result<(), String> {
-        let fetched = self.fetched.get_or_insert_with(BTreeSet::new);
-        let Some(value) = record.value.filter(|_| kind == RecordType::Ok) else { return Ok(()) };
-        match record.f.and_then(|f| tape.word(f)) {
-            Some(b"fetch") => fetched.extend(self.calls.values(tape, value)?),
-            _ => {
-                fetched.insert(self.calls.element(tape, value)?);
-            }
-        }
+    /// Collects the messages of a stream that a consumer fetched.
+    fn fetch(&mut self, process: u32, kind: RecordType, tape: &Tape, record: &Record) -> Result<(), String> {
+        let messages =
+            match (record.value.filter(|_| kind == RecordType::Ok), record.f.and_then(|f| tape.word(f))) {
+                (None, _) => Vec::new(),
+                (Some(value), Some(b"fetch")) => self.calls.values(tape, value)?,
+                (Some(value), _) => vec![self.calls.element(tape, value)?],
+            };
+        self.stream.fetched(process, messages);
         Ok(())
     }
 

@@ -32,6 +32,8 @@ pub(super) const INITIATOR: ProcessId = ProcessId::INITIAL_VALUES;
 pub(super) const REBALANCED: ProcessId = ProcessId(u32::MAX - 1);
 /// The process that reads all messages that clients fetched in batches.
 pub(super) const GATHERER: ProcessId = ProcessId(u32::MAX - 2);
+/// The process that reads them instead if a consumer skipped some.
+pub(super) const UNSKIPPED: ProcessId = ProcessId(u32::MAX - 4);
 /// The process that adds rows in the order that is known for them, and reads them.
 pub(super) const ADDER: ProcessId = ProcessId(u32::MAX - 3);
 
@@ -43,6 +45,7 @@ impl Processes {
             INITIATOR => Some("initial value"),
             REBALANCED => Some("consumer during a rebalance"),
             GATHERER => Some("all fetched messages"),
+            UNSKIPPED => Some("messages that no consumer skipped"),
             ADDER => Some("rows in their known order"),
             ProcessId(number) => self.names.get(&number).map(Box::as_ref),
         }
