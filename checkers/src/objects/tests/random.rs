@@ -157,3 +157,45 @@ fn verdicts_on_locks_agree_with_brute_force() {
 fn verdicts_on_locks_with_leases_agree_with_brute_force() {
     holds(Kind::Leased, 100);
 }
+
+/// Returns the history of a text with only `count` different pieces.
+fn with_few_pieces(history: &History, count: i64) -> History {
+    let mut changed = History::new();
+    for entry in history.entries() {
+        let mut event = entry.event.clone();
+        match &mut event {
+            Event::Invoke { call: Call::Write { value, .. } | Call::Append { value, .. }, .. } => {
+                value.0 %= count
+            }
+            Event::Complete { outcome: Outcome::Ok(Reply::List(all)), .. } => {
+                all.iter_mut().for_each(|value| value.0 %= count);
+            }
+            _ => {}
+        }
+        changed.push(entry.time, event).expect("the processes are the same");
+    }
+    changed
+}
+
+#[test]
+fn verdicts_on_texts_with_repeated_pieces_agree_with_brute_force() {
+    let one = |seed: u64| {
+        let (kind, mut rng) = (Kind::Text, Rng::new(seed).split("pieces"));
+        let (ops, clients) = (rng.between(4, 8) as usize, rng.between(2, 4) as u32);
+        let unknown = [0, 150][rng.below(2) as usize];
+        let history =
+            simulate(Shape { kind, ops, clients, unknown, looks: 400, elements: 4, drains: false }, seed);
+        let history = if rng.below(3) == 0 { history } else { corrupted(&history, &mut rng) };
+        let history = with_few_pieces(&history, rng.between(2, 3) as i64);
+        let found = verdicts(kind, &history);
+        assert_eq!(found.valid, explains(kind, &oracle_ops(kind, &history)), "{}", shown(&history));
+        found.quick
+    };
+    let fast: Vec<Option<bool>> = (0..cases(6_000)).into_par_iter().map(one).collect();
+    let [yes, no, searched] =
+        [Some(true), Some(false), None].map(|one| fast.iter().filter(|fast| **fast == one).count());
+    assert!(
+        yes > 2 * searched && 2 * no > searched && searched > 0,
+        "valid {yes}, invalid {no}, searched {searched}"
+    );
+}

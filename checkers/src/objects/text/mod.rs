@@ -1,6 +1,7 @@
 //! The model of texts that are overwritten, appended to and read as a whole, like the values of a string store.
 
 mod pieces;
+mod repeated;
 
 use crate::objects::prune::prune_sequence;
 use crate::{FastPath, Interpretation, Item, Model, Object};
@@ -85,7 +86,7 @@ impl Object for Text {
     }
 
     fn quick(&self, items: &[Item<Action>]) -> FastPath {
-        match pieces::check(items) {
+        match pieces::check(items).or_else(|| repeated::check(items)) {
             None => FastPath::Undecided,
             Some(Ok(())) => FastPath::Valid("pieces of a text"),
             Some(Err(violation)) => FastPath::Invalid("pieces of a text", violation),

@@ -14,9 +14,17 @@ use history::Value;
 
 /// Decides whether the history of a text is linearizable. Returns `None` if a piece was written twice.
 pub(crate) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
-    let pieces = Pieces::of(items)?;
-    in_order(items, pieces).transpose()
+    check_renamed(items, &|piece| piece)
 }
+
+/// Decides like [`check`] for pieces that stand for others. Explanations name the `original` ones.
+pub(crate) fn check_renamed(items: &[Item<Action>], original: Original<'_>) -> Option<Result<(), Violation>> {
+    let pieces = Pieces::of(items)?;
+    in_order(items, pieces, original).transpose()
+}
+
+/// Returns the piece of the history that a piece stands for.
+type Original<'a> = &'a dyn Fn(Value) -> Value;
 
 const NONE: u32 = u32::MAX;
 
@@ -80,8 +88,12 @@ impl Pieces {
     }
 }
 
-fn in_order(items: &[Item<Action>], mut pieces: Pieces) -> Result<Option<()>, Violation> {
-    agree(items, &mut pieces)?;
+fn in_order(
+    items: &[Item<Action>],
+    mut pieces: Pieces,
+    original: Original<'_>,
+) -> Result<Option<()>, Violation> {
+    agree(items, &mut pieces, original)?;
     let mut access = |action: &Action| match action {
         Action::Get(all) => Access::Read(all.last().copied()),
         Action::Put(value) => Access::Write(*value),
@@ -108,7 +120,7 @@ fn read(items: &[Item<Action>], reader: u32) -> &[Value] {
 }
 
 /// Finds the piece before each piece, and checks that all reads agree on it.
-fn agree(items: &[Item<Action>], pieces: &mut Pieces) -> Result<(), Violation> {
+fn agree(items: &[Item<Action>], pieces: &mut Pieces, original: Original<'_>) -> Result<(), Violation> {
     let reads = || {
         (0..).zip(items).map(|(reader, _)| (reader, read(items, reader))).filter(|(_, all)| !all.is_empty())
     };
@@ -132,13 +144,18 @@ fn agree(items: &[Item<Action>], pieces: &mut Pieces) -> Result<(), Violation> {
     let mut longest: Vec<u32> = longest.filter(|reader| *reader != NONE).collect();
     longest.sort_unstable();
     for reader in longest {
-        follow(items, pieces, reader)?;
+        follow(items, pieces, reader, original)?;
     }
     Ok(())
 }
 
 /// Records the piece before each piece of a read.
-fn follow(items: &[Item<Action>], pieces: &mut Pieces, reader: u32) -> Result<(), Violation> {
+fn follow(
+    items: &[Item<Action>],
+    pieces: &mut Pieces,
+    reader: u32,
+    original: Original<'_>,
+) -> Result<(), Violation> {
     let mut before = None;
     let invoked = |place: u32| items[place as usize].invoked;
     for value in read(items, reader) {
@@ -148,19 +165,20 @@ fn follow(items: &[Item<Action>], pieces: &mut Pieces, reader: u32) -> Result<()
         if piece.reader != NONE {
             let also = Violation::new("duplicate element")
                 .op(invoked(reader))
-                .with_text(format!(" returned {value}"));
+                .with_text(format!(" returned {}", original(*value)));
             let also = match piece.reader == reader {
                 true => also.with_text(" twice"),
                 false => also.with_text(", and so did ").op(invoked(piece.reader)),
             };
-            let also = also.with_text(" at another position. But it was written once, by ");
+            let also = also.with_text(" at another position. But it can only have been written by ");
             return Err(also.op(invoked(piece.writer)).with_text("."));
         }
         if piece.put && before.is_some() {
             return Err(Violation::new("surviving text")
                 .op(invoked(reader))
                 .with_text(format!(
-                    " returned a piece before {value}. But the whole text was replaced by that, in "
+                    " returned a piece before {}. But the whole text was replaced by that, in ",
+                    original(*value)
                 ))
                 .op(invoked(piece.writer))
                 .with_text("."));

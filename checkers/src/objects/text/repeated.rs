@@ -1,0 +1,130 @@
+//! Decides most histories of a text to which some pieces are written more than once, without a search.
+//!
+//! The times mostly show which write of a piece a read returned: that write began before the read ended, was not replaced
+//! before the read began, and fits between the writes of the pieces around it. Then every write gets a piece of its own,
+//! and [`pieces`] decides. If several writes fit, an order for one choice of them is an order of the history, and a
+//! violation without such reads is a violation with them.
+
+use super::{Action, pieces};
+use crate::{Item, NEVER, Violation};
+use history::Value;
+use rustc_hash::FxHashMap;
+
+/// The most writes of one piece. With more, the times rarely single out one.
+const MOST_WRITES: usize = 16;
+
+/// Decides whether the history of a text is linearizable. Returns `None` if that needs a search.
+pub(super) fn check(items: &[Item<Action>]) -> Option<Result<(), Violation>> {
+    let writes = Writes::of(items)?;
+    let (mut certain, mut ambiguous, mut impossible) = (Vec::new(), Vec::new(), None);
+    for (place, item) in items.iter().enumerate() {
+        let renamed = |action| Item { action, invoked: item.invoked, returned: item.returned };
+        match &item.action {
+            Action::Put(_) => certain.push(renamed(Action::Put(own_piece(place)))),
+            Action::Append(_) => certain.push(renamed(Action::Append(own_piece(place)))),
+            Action::Get(all) => match writes.sources(item, all) {
+                Ok([first, last]) if first == last => certain.push(renamed(Action::Get(first))),
+                Ok(choices) => ambiguous.push(choices.map(|choice| renamed(Action::Get(choice)))),
+                Err(violation) => impossible = impossible.or(Some(violation)),
+            },
+        }
+    }
+    let original = |piece: Value| items[piece.0 as usize].action.written_value().unwrap_or(piece);
+    // A violation among several operations shows more than one that is only about a read.
+    if let Some(violation) = pieces::check_renamed(&certain, &original)?.err().or(impossible) {
+        return Some(Err(violation));
+    }
+    let has_order = |choice: usize| {
+        let chosen = ambiguous.iter().map(|choices| &choices[choice]);
+        let mut all: Vec<Item<Action>> = certain.iter().chain(chosen).cloned().collect();
+        all.sort_unstable_by_key(|item| item.invoked);
+        pieces::check(&all) == Some(Ok(()))
+    };
+    (ambiguous.is_empty() || has_order(1) || has_order(0)).then_some(Ok(()))
+}
+
+/// Returns the piece that stands for the write at this place of the items.
+fn own_piece(place: usize) -> Value {
+    Value(place as i64)
+}
+
+/// The puts and appends of a text.
+struct Writes<'a> {
+    items: &'a [Item<Action>],
+    /// The places of the writes of each piece, in the order of their invocations.
+    of_piece: FxHashMap<Value, Vec<usize>>,
+    /// The return of each put, ascending, with the latest invocation of a put that had returned by then.
+    replaced: Vec<(u32, u32)>,
+}
+
+impl<'a> Writes<'a> {
+    /// Returns `None` if a piece was written too often.
+    fn of(items: &'a [Item<Action>]) -> Option<Writes<'a>> {
+        let mut of_piece: FxHashMap<Value, Vec<usize>> = FxHashMap::default();
+        for (place, item) in items.iter().enumerate() {
+            let Some(piece) = item.action.written_value() else { continue };
+            let places = of_piece.entry(piece).or_default();
+            places.push(place);
+            (places.len() <= MOST_WRITES).then_some(())?;
+        }
+        let puts = items.iter().filter(|item| matches!(item.action, Action::Put(_)));
+        let mut replaced: Vec<(u32, u32)> = puts.map(|put| (put.returned, put.invoked)).collect();
+        replaced.sort_unstable();
+        let mut latest = 0;
+        for (_, invoked) in &mut replaced {
+            latest = latest.max(*invoked);
+            *invoked = latest;
+        }
+        Some(Writes { items, of_piece, replaced })
+    }
+
+    /// Returns the result of a read twice: with the first write that fits each of its pieces, and with the last. Fails if
+    /// none fits one of them.
+    fn sources(&self, read: &Item<Action>, all: &[Value]) -> Result<[Box<[Value]>; 2], Violation> {
+        let writes = |piece: &Value| {
+            self.of_piece
+                .get(piece)
+                .map(Vec::as_slice)
+                .ok_or_else(|| Violation::phantom(read.invoked, *piece))
+        };
+        let writes: Vec<&[usize]> = all.iter().map(writes).collect::<Result<_, _>>()?;
+        if writes.iter().all(|places| places.len() == 1) {
+            let only: Box<[Value]> = writes.iter().map(|places| own_piece(places[0])).collect();
+            return Ok([only.clone(), only]);
+        }
+        // A write fits if it was open at some time between two events. Only the first piece can be of a put.
+        let fitting = |at: usize, after: u32, before: u32| {
+            writes[at].iter().copied().filter(move |place| {
+                let write = &self.items[*place];
+                let is_append = matches!(write.action, Action::Append(_));
+                (at == 0 || is_append) && write.returned > after && write.invoked < before
+            })
+        };
+        let puts = self.replaced.partition_point(|(returned, _)| *returned < read.invoked);
+        let mut after = self.replaced[..puts].last().map_or(0, |(_, invoked)| *invoked);
+        let mut earliest = Vec::with_capacity(all.len());
+        for (at, piece) in all.iter().enumerate() {
+            earliest.push(after);
+            let first =
+                fitting(at, after, read.returned).next().ok_or_else(|| no_write_fits(read, *piece))?;
+            after = after.max(self.items[first].invoked);
+        }
+        let (mut first, mut last) = (Box::<[Value]>::from(all), Box::<[Value]>::from(all));
+        let mut before = read.returned;
+        for (at, piece) in all.iter().enumerate().rev() {
+            let fit = fitting(at, earliest[at], before);
+            let (one, other) =
+                fit.clone().min().zip(fit.clone().max()).ok_or_else(|| no_write_fits(read, *piece))?;
+            (first[at], last[at]) = (own_piece(one), own_piece(other));
+            before = before.min(fit.map(|place| self.items[place].returned).max().unwrap_or(NEVER));
+        }
+        Ok([first, last])
+    }
+}
+
+fn no_write_fits(read: &Item<Action>, piece: Value) -> Violation {
+    Violation::new("not linearizable").op(read.invoked).with_text(format!(
+        " returned {piece} at a position where no write can have left it: each write of it began too late, was replaced \
+         before the read began, or does not fit between the other pieces."
+    ))
+}
