@@ -20,14 +20,15 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     calls: &[CallKind::Enqueue, CallKind::Dequeue],
     edges: &[Edge::EmptyQueue],
     options: SupportedSettings::Keys,
-    levels: || vec!["linearizable", "unordered"],
+    levels: || vec!["linearizable", "unordered", "at-least-once"],
     make,
     checkers,
 };
 
-/// Checks that every element is dequeued once, and, for the stronger levels, in which order.
+/// Checks that every element is dequeued; for the stronger levels also that it is only once, and in which order.
 fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
-    let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(TotalQueue { exactly_once: true })];
+    let mut checkers: Vec<Box<dyn Checker>> =
+        vec![Box::new(TotalQueue { exactly_once: level != "at-least-once" })];
     if level == "linearizable" {
         checkers.push(Box::new(Linearizable::new(objects::queue::Queue::FIFO)));
     }
@@ -102,6 +103,27 @@ impl Generator for DrainAll {
         }
         if let Some(round) = &mut self.round {
             round.observe(event);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checkers::Verdict::{self, Invalid, Valid};
+
+    #[test]
+    fn only_at_least_once_allows_a_second_delivery_and_no_level_a_loss() {
+        for (calls, expected) in [
+            ("A:enq1; B:deq1; B:deq1; B:deqnil", [Invalid, Invalid, Valid]),
+            ("A:enq1; A:enq2; B:deq2; C:deq1; C:deq2; B:deqnil", [Invalid, Invalid, Valid]),
+            ("A:enq1; A:enq2; B:deq2; B:deq2; B:deqnil", [Invalid; 3]),
+            ("A:enq1; A:enq2; B:deq2; B:deq1", [Invalid, Valid, Valid]),
+        ] {
+            let history = history::text::parse(calls).unwrap();
+            let verdict =
+                |level| Verdict::combine(checkers(level).iter().map(|one| one.report(&history).verdict));
+            assert_eq!(INFO.levels().into_iter().map(verdict).collect::<Vec<_>>(), expected, "{calls}");
         }
     }
 }

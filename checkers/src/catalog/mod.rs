@@ -113,7 +113,9 @@ const LAGS: [(&str, Option<u64>); 6] = [
 const LINEARIZABLE: [&str; 5] = ["linearizable", "linearisable", "linearizability", "atomic", "strict"];
 
 /// Other names for some levels: the model, the other name, and the level.
-const SYNONYMS: [(&str, &str, &str); 6] = [
+const SYNONYMS: [(&str, &str, &str); 8] = [
+    ("queue", "at-least-once", "all"),
+    ("queue", "unordered", "exactly-once"),
     ("lock", "fenced", "all"),
     ("lock", "exclusive", "all"),
     ("bank", "negative-balances", "total"),

@@ -14,6 +14,7 @@
 //! O(n log n) time.
 
 use crate::consistency::linearizable::OpExplainer;
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, FailReason, History, Key, Op, Outcome, ProcessId, Reply, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -403,7 +404,7 @@ impl Checker for Sessions {
             |object: &ObjectSessions| object.sessions.values().flatten().any(|access| access.saw.is_some());
         let mut report = match (anomalies.is_empty(), skipped) {
             (true, _) if !objects.iter().any(saw) => {
-                Report::unknown(self.name(), "vacuous: no read succeeded")
+                Report::unknown(self.name(), hints::too_little("vacuous: no read succeeded"))
             }
             (false, _) => {
                 let names = GUARANTEES.iter().filter(|name| anomalies.iter().any(|a| a.name == **name));
@@ -414,7 +415,12 @@ impl Checker for Sessions {
             (true, _) => {
                 let reasons = unchecked.iter().map(|(reason, count)| format!("{count} because {reason}"));
                 let reasons = reasons.collect::<Vec<_>>().join(", ");
-                Report::unknown(self.name(), format!("{skipped} objects were not checked: {reasons}"))
+                Report::unknown(
+                    self.name(),
+                    format!(
+                        "{skipped} objects were not checked: {reasons}; use registers or lists, and no value twice"
+                    ),
+                )
             }
         };
         for name in GUARANTEES {
@@ -463,7 +469,7 @@ mod tests {
         ] {
             let report = Sessions::default().check(&text::parse(text).unwrap(), &Budget::default());
             assert_eq!((report.verdict, report.anomalies.len()), (Verdict::Unknown, 0), "{text}: {report:?}");
-            assert!(report.summary.ends_with(reason), "{}", report.summary);
+            assert!(report.summary.contains(reason), "{}", report.summary);
         }
     }
 

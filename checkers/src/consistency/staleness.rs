@@ -7,6 +7,7 @@
 //! real time.
 
 use crate::consistency::linearizable::OpExplainer;
+use crate::explanation::hints;
 use crate::{Budget, Checker, NEVER, Report};
 use history::{Call, History, Key, Outcome, Reply, Time, Value};
 use rustc_hash::FxHashMap;
@@ -165,10 +166,13 @@ impl Checker for Staleness {
             None if repeated > 0 => Report::unknown(
                 self.name(),
                 format!(
-                    "{summary}; {repeated} registers were not checked, because a value was written twice"
+                    "{summary}; {repeated} registers were not checked, because a value was written twice; write each \
+                     value only once"
                 ),
             ),
-            None if reads == 0 => Report::unknown(self.name(), "vacuous: no read succeeded"),
+            None if reads == 0 => {
+                Report::unknown(self.name(), hints::too_little("vacuous: no read succeeded"))
+            }
             None => Report::valid(self.name(), summary),
         };
         measured(report, &mut stale)

@@ -1,5 +1,5 @@
-//! Hints at the end of an explanation, for histories that seem to be recorded or read with wrong settings. They never
-//! change a verdict.
+//! Hints at the end of an explanation or of the reason for an unknown verdict, for histories that seem to be recorded or read with wrong settings.
+//! They never change a verdict.
 
 use history::{FailReason, Outcome, Value};
 
@@ -25,6 +25,23 @@ const UNCLEAR: [&str; 16] = [
 
 /// Parts of failure reasons which show that the request was never sent.
 const CERTAIN: [&str; 3] = ["refused", "unknown-host", "connect-time"];
+
+/// What to change if a violation depends on which processes are one client, to be appended to a sentence.
+pub(crate) const NAME_CLIENTS: &str = "; name the client in the results of calls on locks: {:client \"a\"}";
+
+/// Returns why a verdict is unknown if the history has too little to check: the `cause`, and what to change.
+pub(crate) fn too_little(cause: impl std::fmt::Display) -> String {
+    format!(
+        "{cause}; see whether such operations are missing or failed (--model stats), and record more of them"
+    )
+}
+
+/// Returns why a verdict is unknown if the history ends too early: the `cause`, and what to change.
+pub(crate) fn ends_early(cause: impl std::fmt::Display) -> String {
+    format!(
+        "{cause}; repair all faults at the end, give the system more time to recover, and then read everything"
+    )
+}
 
 /// Returns the reason of a failed operation, if the operation may have taken effect all the same.
 pub(crate) fn ambiguous_failure(outcome: &Outcome) -> Option<&str> {

@@ -4,6 +4,7 @@
 //! (Raft §5.2, election safety). A node may still report the leader of an old term. A node that has reported a term
 //! must not report an older one later, because terms are durable. Takes O(n log n).
 
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, NodeId, Outcome, Reply};
 use std::collections::BTreeMap;
@@ -53,7 +54,7 @@ impl Checker for Election {
         for (node, answers) in &answers {
             anomalies.extend(regressions(*node, answers));
         }
-        let unknown_reason = leaders.is_empty().then(|| "no node reported a leader".to_owned());
+        let unknown_reason = leaders.is_empty().then(|| hints::too_little("no node reported a leader"));
         Report::conclude(
             self.name(),
             anomalies,

@@ -12,6 +12,7 @@
 //! The semantics are those of Maelstrom's `g-counter` and `pn-counter`, which do not compare the reads with one
 //! another. Takes O(n log n), and for counters time in the number of sums of unknown increments, which is limited.
 
+use crate::explanation::hints;
 use crate::objects::set::additions::{additions, impossible, set_reads};
 use crate::objects::set::set_full::{SetFull, Tally};
 use crate::{Anomaly, Budget, Checker, Report};
@@ -161,7 +162,8 @@ impl Checker for EventualCounter {
         for (key, ops) in history.by_key() {
             reads += EventualCounter::check_key(key, &phases, &ops, &mut anomalies);
         }
-        let unknown_reason = (reads == 0).then(|| "no read succeeded after the last change".to_owned());
+        let unknown_reason =
+            (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
         let summary = format!("{reads} final reads agree with each other and with the acknowledged changes");
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
     }
@@ -189,7 +191,8 @@ impl Checker for EventualSet {
             ops.sort_unstable_by_key(|op| op.invoked);
             SetFull { linearizable: true }.missing(key, &ops, history, &mut anomalies, &mut tally);
         }
-        let unknown_reason = (reads == 0).then(|| "no read succeeded after the last change".to_owned());
+        let unknown_reason =
+            (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
         let summary = format!("{reads} final reads agree with each other and with the acknowledged changes");
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
     }

@@ -95,7 +95,7 @@ impl Checker for Log {
         }
         let polled: usize = logs.values().map(|known| known.polled.len()).sum();
         let placed: usize = logs.values().map(|known| known.places.len()).sum();
-        let unknown_reason = (polled == 0).then(|| "no poll returned a message".to_owned());
+        let unknown_reason = (polled == 0).then(|| hints::too_little("no poll returned a message"));
         Report::conclude(
             self.name(),
             anomalies,

@@ -3,6 +3,7 @@
 //! No id is returned twice (Jepsen's `unique-ids`). If the generator guarantees more, ids also ascend for each
 //! client, or in real time: a call that begins after another ended gets a larger id. Takes O(n log n).
 
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Op, Outcome, ProcessId, Reply, Value};
 use std::collections::BTreeMap;
@@ -78,8 +79,10 @@ impl Checker for UniqueIds {
             }
         }
         let unknown_reason = match unordered {
-            Some(id) => Some(format!("{id} is no 64-bit integer, so it is unknown whether the ids ascend")),
-            None => (count == 0).then(|| "no call returned an id".to_owned()),
+            Some(id) => Some(format!(
+                "{id} is no 64-bit integer, so it is unknown whether the ids ascend; use --expect all"
+            )),
+            None => (count == 0).then(|| hints::too_little("no call returned an id")),
         };
         let report =
             Report::conclude(self.name(), anomalies, unknown_reason, format!("{count} ids, all different"));

@@ -4,6 +4,7 @@
 //! contiguous part of that order, from the requested revision on. Jepsen's etcd `watch` checker compares whole logs
 //! by edit distance and cannot distinguish gaps, repetitions and changes out of order. Takes O(n log n).
 
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Op, Outcome, Reply, Value};
 use std::collections::BTreeMap;
@@ -43,7 +44,7 @@ impl Checker for Watch {
                 anomalies.extend(order_violations(key, op, log, &known));
             }
         }
-        let unknown_reason = (changes == 0).then(|| "no watcher received a change".to_owned());
+        let unknown_reason = (changes == 0).then(|| hints::too_little("no watcher received a change"));
         Report::conclude(
             self.name(),
             anomalies,

@@ -208,10 +208,16 @@ impl Checker for Availability {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let Some(record) = MeasuredRun::of(history) else {
-            return Report::unknown(self.name(), "there was no main phase to measure");
+            return Report::unknown(
+                self.name(),
+                "there was no main phase to measure; let the run get beyond its setup",
+            );
         };
         if history.ops().len() == 0 {
-            return Report::unknown(self.name(), "the history contains no calls");
+            return Report::unknown(
+                self.name(),
+                "the history contains no calls; record one with operations of clients",
+            );
         }
         let gap = record.longest_outage();
         let gap_text = format!(

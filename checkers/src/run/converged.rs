@@ -15,6 +15,7 @@
 //! If a node acknowledged a change and is not read in the end, that change may be missing elsewhere: then nothing is
 //! reported as lost.
 
+use crate::explanation::hints;
 use crate::run::faults::settled;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, NodeId, Op, Outcome, Reply, Time, Value};
@@ -82,7 +83,7 @@ impl Checker for Converged {
         for (key, ops) in &history.by_key() {
             let reads = last_reads(ops);
             let Some(first) = reads.first() else {
-                unknown_reasons.push(format!("no read of {key} succeeded"));
+                unknown_reasons.push(hints::ends_early(format!("no read of {key} succeeded")));
                 continue;
             };
             read_count += reads.len();
@@ -93,9 +94,9 @@ impl Checker for Converged {
             let settled: Vec<&FinalRead> =
                 if alike { reads.iter().collect() } else { reads.iter().filter(is_late).collect() };
             if settled.is_empty() {
-                unknown_reasons.push(format!(
+                unknown_reasons.push(hints::ends_early(format!(
                     "the nodes differ about {key}, and the run ended before they had to agree"
-                ));
+                )));
             }
             object.compare(&settled);
             let missing = object.unread_node(&reads);
@@ -106,18 +107,19 @@ impl Checker for Converged {
                     None => Received::OwnChanges,
                 };
                 if object.check(read, received) {
-                    unknown_reasons.push(format!(
+                    unknown_reasons.push(hints::ends_early(format!(
                         "the nodes agree about {key} by coincidence, and the run ended before all changes had to arrive"
-                    ));
+                    )));
                 }
             }
             if let Some(node) = missing {
-                unknown_reasons
-                    .push(format!("{node} acknowledged changes of {key}, but was not read afterwards"));
+                unknown_reasons.push(hints::ends_early(format!(
+                    "{node} acknowledged changes of {key}, but was not read afterwards"
+                )));
             }
         }
         if read_count == 0 {
-            unknown_reasons.push("there were no successful reads".to_owned());
+            unknown_reasons.push(hints::ends_early("there were no successful reads"));
         }
         let summary =
             format!("{agreed} objects are the same on all nodes and match the acknowledged changes");

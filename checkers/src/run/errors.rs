@@ -34,7 +34,10 @@ impl Checker for Errors {
             groups.entry((op.call.kind(), outcome, without_numbers(error))).or_insert((0, first)).0 += 1;
         }
         let report = match (calls, all) {
-            (0, _) => Report::unknown(self.name(), "the history contains no calls"),
+            (0, _) => Report::unknown(
+                self.name(),
+                "the history contains no calls; record one with operations of clients",
+            ),
             (_, 0) => Report::valid(self.name(), format!("{calls} calls, no unrecognised errors")),
             (_, all) => {
                 let summary =

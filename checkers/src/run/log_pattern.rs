@@ -60,9 +60,14 @@ impl Checker for LogPattern {
             }
         }
         let unknown_reason = match (self.logs.is_empty(), missing.as_slice()) {
-            (true, _) => Some("there are no logs".to_owned()),
-            (false, []) => (read == 0).then(|| "the logs are empty".to_owned()),
-            (false, missing) => Some(format!("the log of {} is missing", missing.join(", "))),
+            (true, _) => {
+                Some("there are no logs; give a log file, or a run with nodes/*/node.log".to_owned())
+            }
+            (false, []) => (read == 0)
+                .then(|| "the logs are empty; let the nodes log to their standard output".to_owned()),
+            (false, missing) => {
+                Some(format!("the log of {} is missing; restore its node.log", missing.join(", ")))
+            }
         };
         let summary = format!("none of {read} lines of {} logs matches {}", self.logs.len(), self.pattern);
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("forbidden lines", hits)

@@ -37,8 +37,14 @@ impl Checker for Stats {
         let never: Vec<&str> = never.collect();
         let calls: usize = counts.values().map(|count| count.ok + count.fail + count.unknown).sum();
         let report = match (calls, never.is_empty()) {
-            (0, _) => Report::unknown(self.name(), "the history contains no calls"),
-            (_, false) => Report::unknown(self.name(), format!("no call succeeded of: {}", never.join(", "))),
+            (0, _) => Report::unknown(
+                self.name(),
+                "the history contains no calls; record one with operations of clients",
+            ),
+            (_, false) => Report::unknown(
+                self.name(),
+                format!("no call succeeded of: {}; --model errors shows why", never.join(", ")),
+            ),
             (_, true) => {
                 Report::valid(self.name(), format!("{calls} calls, at least one success of every kind"))
             }
@@ -58,7 +64,7 @@ mod tests {
     #[test]
     fn a_kind_of_call_that_never_succeeded_was_not_tested() {
         for (text, verdict, summary) in [
-            ("", Verdict::Unknown, "the history contains no calls"),
+            ("", Verdict::Unknown, "the history contains no calls; record one with operations of clients"),
             ("A add 1 ok; A add 2 fail; A add 3 ?", Verdict::Valid, "3 calls"),
             ("A add 1 fail; A elements [1]; B deq ?", Verdict::Unknown, "no call succeeded of: add, dequeue"),
         ] {

@@ -21,6 +21,7 @@
 //! If the ledger of a node was not read to its end, missing records are not held against it, and the verdict is
 //! unknown. Wall clocks decide nothing: within one log, the order of the records counts.
 
+use crate::explanation::hints;
 use crate::run::faults::{fault_spans, settled};
 use crate::{Anomaly, Budget, Checker, Report};
 pub use history::ledger::{Record, Step};
@@ -141,14 +142,15 @@ impl Checker for Atomicity {
         let open: usize = attempts.values().map(|attempt| attempt.undecided().len()).sum();
         let unread: BTreeSet<NodeId> = attempts.values().flat_map(|attempt| attempt.unread(&logs)).collect();
         let unknown_reason = match (committed, open) {
-            (0, _) => Some("no transaction was seen to commit".to_owned()),
-            _ if !unread.is_empty() => {
-                Some(format!("the transaction log of {} was not read to its end", names(&unread)))
-            }
+            (0, _) => Some(hints::too_little("no transaction was seen to commit")),
+            _ if !unread.is_empty() => Some(hints::ends_early(format!(
+                "the transaction log of {} was not read to its end",
+                names(&unread)
+            ))),
             (_, 0) => None,
-            (_, open) => Some(format!(
+            (_, open) => Some(hints::ends_early(format!(
                 "{open} votes are undecided, and the history does not show that all nodes had time to decide"
-            )),
+            ))),
         };
         let summary =
             format!("{} transactions, {committed} committed, each everywhere or nowhere", attempts.len());

@@ -7,6 +7,7 @@
 //!
 //! A wrong total is the worst anomaly and is reported first.
 
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, EventNumber, History, Key, Op, Outcome, Reply};
 use std::cmp::Reverse;
@@ -18,8 +19,8 @@ const EXPLAINED: usize = 20;
 /// Checks that transfers between bank accounts never change the total balance.
 #[derive(Debug, Clone, Default)]
 pub struct Bank {
-    /// The expected sum of all balances. If this is `None`, the sum that most reads return is expected; of several
-    /// equally frequent ones, the first.
+    /// The expected sum of all balances. If this is `None`, the sum before the first transfer is expected, or if that was
+    /// not read, the earliest sum that lasted.
     pub total: Option<i64>,
     /// The accounts that every read must return. If this is `None`, those that the first read returned.
     pub accounts: Option<BTreeSet<Key>>,
@@ -69,7 +70,7 @@ fn severity(anomaly: &Anomaly) -> usize {
 impl Bank {
     /// Checks the total of every read, and its accounts if those are `fixed`.
     fn check_total(&self, history: &History, fixed: bool) -> Report {
-        let reads: Vec<(Op<'_>, &[(Key, i64)])> = history
+        let reads: Vec<Read<'_>> = history
             .ops()
             .filter_map(|op| match op.outcome {
                 Outcome::Ok(Reply::Balances(all)) => Some((op, all.as_slice())),
@@ -77,10 +78,9 @@ impl Bank {
             })
             .collect();
         let Some((_, first)) = reads.first() else {
-            return Report::unknown(self.name(), "no read of all balances succeeded");
+            return Report::unknown(self.name(), hints::too_little("no read of all balances succeeded"));
         };
-        let most = || most_frequent(reads.iter().map(|(_, all)| sum(all)));
-        let total = self.total.map_or_else(most, i128::from);
+        let total = self.total.map_or_else(|| initial_total(history, &reads), i128::from);
         let accounts = self.accounts.clone().unwrap_or_else(|| first.iter().map(|(key, _)| *key).collect());
         let (mut anomalies, mut wrong_totals) = (Vec::new(), 0);
         for (op, all) in &reads {
@@ -116,6 +116,35 @@ impl Bank {
         .measure("reads", reads.len())
         .measure("transfers", transfers)
         .measure("total", total)
+    }
+}
+
+/// A successful read of all accounts, with the balances.
+type Read<'h> = (Op<'h>, &'h [(Key, i64)]);
+
+/// Returns the total with which the accounts began. A read can be wrong for a moment, if it sees half of a transfer, and
+/// all later ones can be wrong for good, if money is lost. So neither the first nor the most frequent total is always right.
+fn initial_total(history: &History, reads: &[Read<'_>]) -> i128 {
+    let moves = |op: &Op<'_>| matches!(op.call, Call::Transfer { .. }) && !op.outcome.is_fail();
+    let transfers: Vec<usize> = history.ops().filter(moves).map(|op| op.invoked).collect();
+    let transfers_before = |event: usize| transfers.partition_point(|invoked| *invoked < event);
+    let totals =
+        reads.iter().map(|(op, all)| (sum(all), transfers_before(op.completed.unwrap_or(op.invoked))));
+    let totals: Vec<(i128, usize)> = totals.collect();
+    let mut untouched = totals.iter().filter(|(_, transfers)| *transfers == 0).peekable();
+    if untouched.peek().is_some() {
+        return most_frequent(untouched.map(|(total, _)| *total));
+    }
+    let mut total = most_frequent(totals.iter().map(|(total, _)| *total));
+    loop {
+        // A total that was there before counts if it outlasted the beginning of a transfer.
+        let before = || totals.iter().take_while(|(other, _)| *other != total);
+        let earlier = most_frequent(before().map(|(total, _)| *total));
+        let seen = || before().filter(|(other, _)| *other == earlier).map(|(_, transfers)| transfers);
+        if seen().min() == seen().max() {
+            return total;
+        }
+        total = earlier;
     }
 }
 
@@ -246,6 +275,30 @@ mod tests {
             let report = Bank::default().check(&script(text), &Budget::default());
             assert!(report.anomalies.iter().all(|anomaly| anomaly.story.contains(wrong)), "{report:?}");
             assert_eq!(report.verdict, Verdict::Invalid);
+        }
+    }
+
+    #[test]
+    fn money_that_is_lost_for_good_makes_the_later_reads_wrong() {
+        // A number is a read with that total, `t` a transfer.
+        for (steps, right) in [
+            ("60 t 53 53", 60),
+            ("60 t 67 t 67 t 67", 60),
+            ("t 60 t 60 t 53 t 53 53", 60),
+            ("t 60 t 60 t 53 t 53 53 t 41 41 41 t 41", 60),
+            // The first reads saw half of a transfer.
+            ("t 53 t 60 t 60", 60),
+            ("t 53 53 t 60 t 60 60", 60),
+        ] {
+            let step = |step: &str| match step {
+                "t" => "A transfer 1 2 7 ok; ".to_owned(),
+                total => format!("B balances [1:0 2:{total}]; "),
+            };
+            let report = Bank::default().report(&script(&steps.split(' ').map(step).collect::<String>()));
+            let wrong = steps.split(' ').filter(|step| step.parse().is_ok_and(|total: i64| total != right));
+            let blamed =
+                report.anomalies.iter().filter(|one| one.story.contains(&format!("instead of {right}")));
+            assert_eq!(blamed.count(), wrong.count(), "{steps}: {report}");
         }
     }
 

@@ -5,6 +5,7 @@
 //! cycle through a predicate, Adya's G2 (*Weak Consistency*, 1999, §3.2.4), which serializability forbids. Semantics
 //! of Jepsen's `g2`. Takes linear time.
 
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Op};
 
@@ -49,7 +50,7 @@ impl Checker for ConditionalInsert {
             }
         }
         let unknown_reason = removed.or_else(|| {
-            (contested == 0).then(|| "no key had several inserts of which one succeeded".to_owned())
+            (contested == 0).then(|| hints::too_little("no key had several inserts of which one succeeded"))
         });
         Report::conclude(
             self.name(),

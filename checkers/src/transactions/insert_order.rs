@@ -12,6 +12,7 @@
 //! If the acknowledged additions are sorted by their completion, each element requires a prefix of them. So one
 //! number per element and one pass over each read are enough: O(n log n) time, plus the size of the reads.
 
+use crate::explanation::hints;
 use crate::explanation::phrase::{removals, written_twice};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Mop, MopResult, Op, Outcome, ProcessId, Reply, Value};
@@ -81,7 +82,8 @@ impl Checker for InsertOrder {
             }
             Err(why) => unknown_reason = Some(why),
         }
-        let unknown_reason = unknown_reason.or_else(|| (reads == 0).then(|| "no read succeeded".to_owned()));
+        let unknown_reason =
+            unknown_reason.or_else(|| (reads == 0).then(|| hints::too_little("no read succeeded")));
         Report::conclude(
             self.name(),
             anomalies,

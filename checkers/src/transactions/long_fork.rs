@@ -7,6 +7,7 @@
 //! contain, only neighbours need to be compared: if each includes the one before it, all are comparable. So this
 //! takes O(n log n) time, while Jepsen's `long-fork` compares every pair.
 
+use crate::explanation::hints;
 use crate::explanation::phrase::written_twice;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Mop, MopResult, Op, Outcome, Reply, Value};
@@ -60,7 +61,8 @@ impl Checker for LongFork {
             readings.sort_by_key(|(reading, at)| (reading.values().flatten().count(), *at));
             anomalies.extend(readings.windows(2).filter_map(|pair| fork(&pair[0], &pair[1])));
         }
-        let unknown_reason = (reads == 0).then(|| "no read of several registers succeeded".to_owned());
+        let unknown_reason =
+            (reads == 0).then(|| hints::too_little("no read of several registers succeeded"));
         let summary = format!("{reads} reads of {} groups saw the writes in one order", groups.len());
         Report::conclude(self.name(), anomalies, unknown_reason, summary)
             .measure("groups", groups.len())

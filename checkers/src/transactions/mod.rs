@@ -9,8 +9,8 @@
 //!
 //! An `ok` transaction took effect. A failed one did not, and none of its effects may ever be read. One of unknown
 //! outcome took effect if anything of it was read; otherwise it may be left out. Nothing comes after it by process
-//! order or real time, because it may take effect at any later time. Values must be unique: an object to which one
-//! value was written twice is not checked, and then the verdict is unknown unless another anomaly was found. It is
+//! order or real time, because it may take effect at any later time. Values should be unique: a list to which one
+//! value was appended twice is not checked, and such registers only for strict serializability. The verdict is
 //! also unknown if no committed transaction read anything. Both checkers record a history event by event, so the file
 //! need not fit in memory.
 //!
@@ -49,6 +49,7 @@ pub(crate) mod torn_commit;
 mod txn_report;
 mod txn_table;
 mod version_index;
+mod weaker_level;
 
 pub use append::ListAppend;
 pub use isolation::Isolation;

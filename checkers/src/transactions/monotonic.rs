@@ -12,6 +12,7 @@
 //! A wrong timestamp is often caused by a skewed clock: compare the anomaly with the clock faults of that time. Takes
 //! O(n log n) time.
 
+use crate::explanation::hints;
 use crate::explanation::phrase::removals;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Op, Outcome, Reply, Value};
@@ -98,8 +99,10 @@ impl Checker for Monotonic {
         }
         let unknown_reason = match (reads, known) {
             _ if removed.is_some() => removed,
-            (0, _) => Some("no read of all rows succeeded".to_owned()),
-            (_, 0) if row_count > 0 => Some("the history contains no addition of these rows".to_owned()),
+            (0, _) => Some(hints::too_little("no read of all rows succeeded")),
+            (_, 0) if row_count > 0 => {
+                Some(hints::too_little("the history contains no addition of these rows"))
+            }
             _ => None,
         };
         let summary = format!("{row_count} rows in the order of their timestamps");

@@ -10,6 +10,7 @@
 //! history has no phases, reads after the end of the last write count as final. Takes O(n log n) time, and for each
 //! transaction time in the square of its writes.
 
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, Event, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, TimedEvent, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -106,7 +107,7 @@ impl Checker for TornCommit {
             }
         }
         let unknown_reason =
-            (complete == 0).then(|| "no final read contains a write of a transaction".to_owned());
+            (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
         Report::conclude(
             self.name(),
             anomalies,

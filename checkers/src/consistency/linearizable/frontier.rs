@@ -130,7 +130,7 @@ impl Walk<'_> {
         let mut at = 0;
         while at < self.seen.all.len() {
             if at.is_multiple_of(CLOCK_INTERVAL) {
-                self.seen.shared.check_time()?;
+                self.seen.shared.check_long_search()?;
                 if ended.iter().any(|ended| ended.load(Ordering::Relaxed)) {
                     return Err(StopReason::Time);
                 }

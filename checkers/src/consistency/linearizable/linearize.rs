@@ -36,7 +36,7 @@ pub(crate) fn linearize<O: Object>(object: &O, items: &[Item<O::Action>], budget
     let shared = SharedBudget::new(budget);
     if shared.reserve(items.len() * BYTES_PER_OP).is_err() {
         return Linearized::Unknown(format!(
-            "{} operations do not fit in the memory budget of {} MiB",
+            "{} operations do not fit in the memory budget of {} MiB (--memory-budget)",
             items.len(),
             budget.bytes >> 20
         ));
@@ -57,7 +57,8 @@ pub(crate) fn linearize<O: Object>(object: &O, items: &[Item<O::Action>], budget
             Linearized::Invalid(NoOrder { stuck, core: shrink::decisive(object, &core), before })
         }
         SearchResult::OutOfBudget { configurations, stop, .. } => Linearized::Unknown(format!(
-            "the search for an order had tried {configurations} configurations when {stop}"
+            "the search for an order had tried {configurations} configurations when {stop}{}",
+            stop.remedy()
         )),
     }
 }

@@ -12,7 +12,8 @@
 //!    few steps;
 //! 3. fast necessary conditions, which can only find violations ([`Object::refute`]);
 //! 4. the full [`search`], beside a [`plain`] one that is sometimes luckier: exact, but in the worst case exponential in the
-//!    number of calls open at once, so it is limited by the budget.
+//!    number of calls open at once, so it is limited by the budget. It begins when all objects are through the other
+//!    steps, and is cut short if one of them has a violation.
 //!
 //! Separate code checks every result again: it follows an order that was found ([`verify_order`]). If there is none, the
 //! history is reduced to a few operations that rule out every order ([`shrink`]), and these are checked ([`recheck`]).
@@ -45,6 +46,7 @@ pub(crate) use state_cache::{IMPOSSIBLE_STEP, NumberedModel, StateCache};
 #[cfg(test)]
 pub(crate) use tests::shapes;
 
+use crate::explanation::hints;
 use crate::objects::register::Register;
 use crate::objects::violation::Violation;
 use crate::{Anomaly, Budget, Checker, FastPath, Item, Object, Report, threads};
@@ -56,6 +58,9 @@ use std::time::Duration;
 
 /// The number of anomalies that are explained; further ones are only counted.
 const MAX_EXPLAINED: usize = 20;
+
+/// The number of operations that are reduced for all explanations after the first. Reducing takes many searches.
+const MAX_REDUCED: usize = 500;
 
 /// The memory per operation: an item, its place, and the entry of the value that it wrote.
 const BYTES_PER_OP: usize = 80;
@@ -103,7 +108,20 @@ enum Finding<A> {
     },
 }
 
+/// An object that needs a long search: its key and its items.
+type Undecided<A> = (Key, Vec<Item<A>>);
+
 impl<A> Checked<A> {
+    /// Returns the result of a fast algorithm, if it decided.
+    fn decided(key: Key, decision: FastPath) -> Option<Checked<A>> {
+        let (by, finding) = match decision {
+            FastPath::Valid(by) => (by, Finding::Valid),
+            FastPath::Invalid(by, violation) => (by, Finding::Invalid(Evidence::Violation(violation))),
+            FastPath::Undecided => return None,
+        };
+        Some(Checked { key, by, finding })
+    }
+
     fn is_invalid(&self) -> bool {
         matches!(self.finding, Finding::Invalid(_))
     }
@@ -121,55 +139,70 @@ impl<O: Object> Linearizable<O> {
         Linearizable { model }
     }
 
-    fn check_one(&self, key: Key, items: Vec<Item<O::Action>>, shared: &SharedBudget) -> Checked<O::Action> {
-        let checked = |by, finding| Checked { key, by, finding };
-        let decided = |decision| match decision {
-            FastPath::Valid(by) => Some(checked(by, Finding::Valid)),
-            FastPath::Invalid(by, violation) => {
-                Some(checked(by, Finding::Invalid(Evidence::Violation(violation))))
-            }
-            FastPath::Undecided => None,
-        };
-        if let Some(checked) = decided(self.model.quick(&items)) {
-            return checked;
+    /// Checks an object by the steps that take little time. If they cannot decide, returns the items that matter.
+    fn check_briefly(
+        &self,
+        key: Key,
+        items: Vec<Item<O::Action>>,
+        shared: &SharedBudget,
+    ) -> Result<Checked<O::Action>, Undecided<O::Action>> {
+        if let Some(checked) = Checked::decided(key, self.model.quick(&items)) {
+            return Ok(checked);
         }
         let items = self.model.prune(items);
-        let ordered = |by, order: Vec<u32>| {
-            assert!(
-                verify_order::explains(&self.model, &items, &order),
-                "the order found for {key} does not explain it"
-            );
-            checked(by, Finding::Valid)
-        };
         // Every step copies the state, which may be large.
-        let few = items.len() <= SHORT;
-        if let Some(order) = few.then(|| greedy::order(&self.model, &items, shared)).flatten() {
-            return ordered("greedy order", order);
+        if items.len() <= SHORT {
+            if let Some(order) = greedy::order(&self.model, &items, shared) {
+                return Ok(self.ordered(key, &items, "greedy order", &order));
+            }
+            if let Some(order) = PreparedSearch::new(&self.model, &items, shared).short_search() {
+                return Ok(self.ordered(key, &items, "search", &order));
+            }
         }
-        let prepared = PreparedSearch::new(&self.model, &items, shared);
-        if let Some(order) = prepared.short_search() {
-            return ordered("search", order);
+        match self.model.refute(&items) {
+            Some((by, violation)) => {
+                Ok(Checked { key, by, finding: Finding::Invalid(Evidence::Violation(violation)) })
+            }
+            None => Err((key, items)),
         }
-        if let Some((by, violation)) = self.model.refute(&items) {
-            return checked(by, Finding::Invalid(Evidence::Violation(violation)));
-        }
-        if let Some(checked) = decided(self.model.decide(&items, shared.reserve_quarter().budget())) {
+    }
+
+    /// Returns the result for an object with this order, after checking the order.
+    fn ordered(
+        &self,
+        key: Key,
+        items: &[Item<O::Action>],
+        by: &'static str,
+        order: &[u32],
+    ) -> Checked<O::Action> {
+        assert!(
+            verify_order::explains(&self.model, items, order),
+            "the order found for {key} does not explain it"
+        );
+        Checked { key, by, finding: Finding::Valid }
+    }
+
+    /// Checks an object by the steps that may take long.
+    fn check_fully(&self, (key, items): Undecided<O::Action>, shared: &SharedBudget) -> Checked<O::Action> {
+        let decision = self.model.decide(&items, shared.reserve_quarter().budget());
+        if let Some(checked) = Checked::decided(key, decision) {
             return checked;
         }
+        let prepared = PreparedSearch::new(&self.model, &items, shared);
         let finding = match prepared.search() {
-            SearchResult::Order(order) => return ordered("search", order),
+            SearchResult::Order(order) => return self.ordered(key, &items, "search", &order),
             SearchResult::NoOrder { stuck } => Finding::Invalid(Evidence::NoOrder { items, stuck }),
             SearchResult::OutOfBudget { reached, configurations, stop } => {
                 // The search stores every state that it reaches.
-                let too_large = !few && stop == StopReason::Memory;
+                let too_large = items.len() > SHORT && stop == StopReason::Memory;
                 let order = too_large.then(|| greedy::order(&self.model, &items, shared)).flatten();
                 if let Some(order) = order {
-                    return ordered("greedy order", order);
+                    return self.ordered(key, &items, "greedy order", &order);
                 }
                 Finding::Unknown { reached, configurations, stop }
             }
         };
-        checked("search", finding)
+        Checked { key, by: "search", finding }
     }
 
     /// Checks all objects, the largest first, because it takes longest.
@@ -181,16 +214,28 @@ impl<O: Object> Linearizable<O> {
         let keys = prepared.objects.iter().map(|(key, _)| *key);
         let mut objects: Vec<(Key, Items<O::Action>)> = keys.zip(prepared.items.drain(..)).collect();
         objects.sort_by_key(|(_, items)| std::cmp::Reverse(items.len()));
-        let check = |(key, items): (Key, Items<O::Action>)| {
-            let checked = self.check_one(key, items.whole(), shared);
+        let noted = |checked: Checked<O::Action>| {
             if checked.is_invalid() {
                 shared.violated();
             }
             checked
         };
-        let threads =
-            if prepared.ops < FEW_OPS { 1 } else { threads::available_threads().min(objects.len()) };
-        let mut checked = threads::parallel_map(threads, objects, check);
+        let threads = if prepared.ops < FEW_OPS { 1 } else { threads::available_threads() };
+        // No long search begins before it is known whether the verdict depends on it.
+        let briefly =
+            |(key, items): (Key, Items<O::Action>)| self.check_briefly(key, items.whole(), shared).map(noted);
+        let (mut checked, mut undecided) = (Vec::new(), Vec::new());
+        for result in threads::parallel_map(threads.min(objects.len()), objects, briefly) {
+            match result {
+                Ok(one) => checked.push(one),
+                Err(object) => undecided.push(object),
+            }
+        }
+        if !prepared.impossible.is_empty() {
+            shared.violated();
+        }
+        let fully = |object| noted(self.check_fully(object, shared));
+        checked.extend(threads::parallel_map(threads.min(undecided.len()), undecided, fully));
         let impossible = |(key, violation): &(Key, Violation)| Checked {
             key: *key,
             by: "answers",
@@ -288,7 +333,7 @@ impl<O: Object> Checker for Linearizable<O> {
         let invalid: Vec<&Checked<_>> = checked.iter().filter(|one| one.is_invalid()).collect();
         let explain = |one: &&Checked<_>| self.explain(history, one, budget);
         let anomalies =
-            match invalid.iter().take(MAX_EXPLAINED).map(explain).collect::<Result<Vec<Anomaly>, String>>() {
+            match worth_explaining(&invalid).iter().map(explain).collect::<Result<Vec<Anomaly>, String>>() {
                 Ok(anomalies) => anomalies,
                 Err(contradiction) => return Report::unknown(self.name(), contradiction),
             };
@@ -305,7 +350,7 @@ impl<O: Object> Checker for Linearizable<O> {
             (None, Some(unknown)) => Report::unknown(self.name(), unknown),
             (None, None) if prepared.certain == 0 => Report::unknown(
                 self.name(),
-                "vacuous: no operation is known to have had an effect or a result",
+                hints::too_little("vacuous: no operation is known to have had an effect or a result"),
             ),
             (None, None) => Report::valid(self.name(), format!("all {keys} keys, {ops} operations")),
         };
@@ -330,12 +375,26 @@ pub(crate) fn search_finds_order<O: Object>(object: &O, items: Vec<Item<O::Actio
     }
 }
 
+/// Returns the first violation, and those of the others that are cheap to explain.
+fn worth_explaining<'c, A>(invalid: &[&'c Checked<A>]) -> Vec<&'c Checked<A>> {
+    let mut left = MAX_REDUCED;
+    let is_cheap = |one: &&&Checked<A>| match &one.finding {
+        Finding::Invalid(Evidence::NoOrder { items, .. }) => {
+            left.checked_sub(items.len()).map(|rest| left = rest).is_some()
+        }
+        _ => true,
+    };
+    let others = invalid.iter().skip(1).filter(is_cheap);
+    invalid.first().into_iter().chain(others).take(MAX_EXPLAINED).copied().collect()
+}
+
 fn summary_of_unknown<A>(checked: &[Checked<A>]) -> Option<String> {
     if let Some(one) = checked.iter().find(|one| matches!(one.finding, Finding::OneClient)) {
         return Some(format!(
             "{} has a violation, unless a client kept its lock when it continued as a new process after a call of \
-             unknown outcome",
-            one.key
+             unknown outcome{}",
+            one.key,
+            hints::NAME_CLIENTS
         ));
     }
     let mut undecided = checked.iter().filter_map(|one| match one.finding {
@@ -347,11 +406,7 @@ fn summary_of_unknown<A>(checked: &[Checked<A>]) -> Option<String> {
         0 => String::new(),
         more => format!(", and {more} more keys were not decided"),
     };
-    let remedy = match stop {
-        StopReason::Time => "; a larger --time-budget may decide it",
-        StopReason::Memory => "; a larger --memory-budget may decide it",
-        StopReason::Violation => "",
-    };
+    let remedy = stop.remedy();
     Some(format!(
         "{key} was explored up to event {}, through {configurations} configurations, when {stop}{others}{remedy}",
         EventNumber::from(reached)

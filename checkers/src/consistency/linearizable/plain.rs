@@ -71,7 +71,8 @@ pub(super) fn order(
         rounds += 1;
         states.settle().ok()?;
         if rounds.is_multiple_of(INTERVAL) {
-            let stopped = rounds >= most || ended.load(Ordering::Relaxed) || shared.check_time().is_err();
+            let stopped =
+                rounds >= most || ended.load(Ordering::Relaxed) || shared.check_long_search().is_err();
             if stopped || !visited.reserve() {
                 return None;
             }

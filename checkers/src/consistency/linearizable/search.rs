@@ -328,7 +328,8 @@ impl<'a> Search<'a> {
         while self.cursor < self.input.events.len() {
             self.states.settle()?;
             if rounds.is_multiple_of(CLOCK_INTERVAL) {
-                self.shared.check_time()?;
+                let is_long = rounds as usize > 4 * self.input.items.len();
+                if is_long { self.shared.check_long_search() } else { self.shared.check_time() }?;
                 self.states.reserve()?;
                 if self.limits.ended.load(Ordering::Relaxed) {
                     return Err(StopReason::Time);

@@ -17,7 +17,18 @@ pub(crate) enum StopReason {
     Violation,
 }
 
-/// How long searches may continue after the first violation, to find others.
+impl StopReason {
+    /// Returns what to change so that the search gets further, to be appended to a sentence.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            StopReason::Time => "; a larger --time-budget may decide it",
+            StopReason::Memory => "; a larger --memory-budget may decide it",
+            StopReason::Violation => "",
+        }
+    }
+}
+
+/// How long short searches may continue after the first violation, to find others.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The budget of time and memory that the parallel searches of one check share.
@@ -46,7 +57,9 @@ impl SharedBudget {
         let add = |reserved: usize| Some(reserved + quarter(reserved));
         let (Ok(before) | Err(before)) =
             self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
-        Reservation { shared: self, budget: self.budget.at_most(self.budget.left() / 4, quarter(before)) }
+        let time =
+            self.violated.get().map_or(self.budget.left() / 4, |at| GRACE.saturating_sub(at.elapsed()));
+        Reservation { shared: self, budget: self.budget.at_most(time, quarter(before)) }
     }
 
     /// Reserves this many bytes, or fails if not enough memory is left.
@@ -62,7 +75,7 @@ impl SharedBudget {
         self.reserved.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Records that an object has a violation. Searches on other objects then stop after a second.
+    /// Records that an object has a violation. Long searches on other objects then stop at once, all others after a second.
     pub fn violated(&self) {
         self.violated.get_or_init(Instant::now);
     }
@@ -75,6 +88,13 @@ impl SharedBudget {
         }
         let over = self.violated.get().is_some_and(|at| at.elapsed() > GRACE);
         if over { Err(StopReason::Violation) } else { Ok(()) }
+    }
+
+    /// Returns an error if the deadline has passed, or if the verdict is certain, so that a search which has turned out to
+    /// be long is not worth its time and memory.
+    pub fn check_long_search(&self) -> Result<(), StopReason> {
+        self.check_time()?;
+        if self.violated.get().is_some() { Err(StopReason::Violation) } else { Ok(()) }
     }
 }
 

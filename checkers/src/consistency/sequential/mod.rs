@@ -17,6 +17,7 @@ use crate::consistency::linearizable::{
     ConfigurationSet, IMPOSSIBLE_STEP, NumberedModel, OpExplainer, Prepared, SharedBudget, StateCache,
     StopReason,
 };
+use crate::explanation::hints;
 use crate::objects::{many::Many, register::Register};
 use crate::{
     Anomaly, Budget, Checker, Interpretation, Item, Linearizable, Model, NEVER, Object, Report, Verdict,
@@ -43,6 +44,9 @@ const NAME: &str = "not sequentially consistent";
 
 /// The number of operations above which transactions are tried before a search.
 const LONG: usize = 200;
+
+/// The memory of the search that comes before transactions are tried.
+const BRIEF_BYTES: usize = 4 << 20;
 
 /// The operations of each process, in order. One of unknown outcome is the last of its process.
 type Threads<A> = Vec<Vec<Item<A>>>;
@@ -189,21 +193,41 @@ impl<O: Object + Clone> Checker for Sequential<O> {
         if prepared.certain == 0 {
             return Report::unknown(
                 self.name(),
-                "vacuous: no operation is known to have had an effect or a result",
+                hints::too_little("vacuous: no operation is known to have had an effect or a result"),
             );
         }
-        if prepared.ops > LONG {
+        let as_transactions = || {
             let half = budget.at_most(budget.left() / 2, budget.bytes);
             let report = transactions::check(history, &self.model.beginning(), &half);
-            if let Some(report) = report.filter(|report| report.verdict != Verdict::Unknown) {
-                return self.report_on_operations(report, &prepared);
-            }
+            let decided = report.filter(|report| report.verdict != Verdict::Unknown);
+            decided.map(|report| self.report_on_operations(report, &prepared))
+        };
+        let is_long = prepared.ops > LONG;
+        if let Some(report) = is_long.then(as_transactions).flatten() {
+            return report;
         }
         let half = budget.at_most(budget.left() / 2, budget.bytes);
         if Linearizable::new(self.model.clone()).check(history, &half).verdict == Verdict::Valid {
             let summary = "linearizable, and so sequentially consistent";
             return Report::valid(self.name(), summary);
         }
+        if !is_long {
+            // A search explains violations best, but few operations can be too many for it.
+            let report = self.search_all(history, &prepared, &budget.at_most(budget.left(), BRIEF_BYTES));
+            if report.verdict != Verdict::Unknown || budget.is_over() {
+                return report;
+            }
+            if let Some(report) = as_transactions() {
+                return report;
+            }
+        }
+        self.search_all(history, &prepared, budget)
+    }
+}
+
+impl<O: Object + Clone> Sequential<O> {
+    /// Searches each object alone, and then all together.
+    fn search_all(&self, history: &History, prepared: &Prepared<O::Action>, budget: &Budget) -> Report {
         let shared = SharedBudget::new(budget);
         let mut keys: Vec<Key> = prepared.objects.iter().map(|(key, _)| *key).collect();
         keys.sort_unstable();
@@ -225,7 +249,8 @@ impl<O: Object + Clone> Checker for Sequential<O> {
                     let name = only.map_or("the whole history".to_owned(), |key| key.to_string());
                     unknown_reason = Some(format!(
                         "the search on {name} entered {configurations} configurations, as many as --time-budget \
-                         and --memory-budget allow: {stop}"
+                         and --memory-budget allow: {stop}{}, or a history that writes no value twice",
+                        stop.remedy()
                     ));
                 }
             }

@@ -196,5 +196,20 @@ fn a_used_up_budget_is_reported() {
     let report =
         Sequential::<Register>::default().check(&history, &Budget::new(std::time::Duration::ZERO, 1 << 20));
     assert_eq!(report.verdict, Verdict::Unknown, "{}", report.summary);
-    assert!(report.summary.ends_with("the time was up"), "{}", report.summary);
+    assert!(report.summary.contains("the time was up; a larger --time-budget"), "{}", report.summary);
+}
+
+/// Appends take effect in the opposite order of their invocations. Only a read at
+/// the end shows that, so a search would try all other orders first.
+#[test]
+fn a_short_history_with_too_many_orders_for_a_search_is_decided() {
+    let appends: String = ('A'..='L').zip(1..).map(|(client, at)| format!("{client}:appx{at}; ")).collect();
+    let all: Vec<String> = (1..=12).rev().map(|value| value.to_string()).collect();
+    let read = format!("M:rx{{{}}}", all.join(","));
+    for (more, expected) in [("", Verdict::Valid), ("; M:rx{12}", Verdict::Invalid)] {
+        let history = text::parse(&format!("{appends}{read}{more}")).unwrap();
+        let budget = Budget::new(std::time::Duration::from_secs(600), 32 << 20);
+        let report = Sequential::new(crate::objects::list::List).check(&history, &budget);
+        assert_eq!(report.verdict, expected, "{report}");
+    }
 }

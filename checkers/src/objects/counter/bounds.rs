@@ -123,7 +123,7 @@ impl Checker for CounterBounds {
             seen.retain(|(_, completed, _)| increments.shrinks.is_none_or(|shrinks| *completed < shrinks));
             backwards(key, &seen, &mut anomalies);
         }
-        let unknown_reason = (reads == 0).then(|| "no read of a counter succeeded".to_owned());
+        let unknown_reason = (reads == 0).then(|| hints::too_little("no read of a counter succeeded"));
         Report::conclude(
             self.name(),
             anomalies,

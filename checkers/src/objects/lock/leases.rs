@@ -8,6 +8,7 @@
 //! count, and overlaps during a clock fault are no anomaly: then only fencing tokens separate the holders, which the
 //! model [`Lock`](crate::objects::lock::Lock) checks. Takes O(n log n) unless many holds overlap.
 
+use crate::explanation::hints;
 use crate::objects::lock::clients::{Client, Clients};
 use crate::run::faults::fault_spans;
 use crate::{Anomaly, Budget, Checker, Report};
@@ -113,11 +114,13 @@ impl Checker for Leases {
         let (invalid, uncertain): (Vec<Overlap>, Vec<Overlap>) =
             others.into_iter().partition(|overlap| overlap.is_certain(&all[&overlap.key]));
         let unknown_reason = match uncertain.first() {
-            _ if count == 0 => Some("no lock was acquired".to_owned()),
+            _ if count == 0 => Some(hints::too_little("no lock was acquired")),
             Some(Overlap { key, first, second }) => Some(format!(
                 "{} acquired {key} while {} held it, unless a client kept its lock when it continued as a new process after \
-                 a call of unknown outcome",
-                second.by, first.by
+                 a call of unknown outcome{}",
+                second.by,
+                first.by,
+                hints::NAME_CLIENTS
             )),
             None => None,
         };

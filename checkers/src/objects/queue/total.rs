@@ -63,7 +63,7 @@ impl Checker for TotalQueue {
             unknown_reasons.extend(self.check_key(key, &ops, &mut anomalies, &mut counts));
         }
         if counts.out == 0 {
-            unknown_reasons.push("no value was dequeued".to_owned());
+            unknown_reasons.push(hints::too_little("no value was dequeued"));
         }
         let summary = format!("{} acknowledged values, {} dequeued", counts.acked, counts.out);
         Report::conclude(self.name(), anomalies, unknown_reasons.into_iter().next(), summary)
@@ -129,11 +129,14 @@ impl TotalQueue {
             _ if total == 0 => None,
             (None, _) => {
                 counts.unaccounted += total;
-                Some(format!("{key} was not drained at the end, so {total} values may still be in it"))
+                Some(hints::ends_early(format!(
+                    "{key} was not drained at the end, so {total} values may still be in it"
+                )))
             }
             (Some(_), UnknownDequeues { drains, .. }) if drains > 0 => {
                 counts.unaccounted += total;
-                Some(format!("a drain of {key} has an unknown outcome and may have taken {total} values"))
+                let why = format!("a drain of {key} of unknown outcome may have taken {total} values");
+                Some(why + "; dequeue them one at a time")
             }
             (Some(began), UnknownDequeues { single_dequeues: ones, .. }) => {
                 // What was enqueued later may still be in the queue.

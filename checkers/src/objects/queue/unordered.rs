@@ -194,7 +194,7 @@ impl Checker for UnorderedQueue {
             anomalies.extend(queue.surplus(key));
             anomalies.extend(queue.not_empty(key));
         }
-        let unknown_reason = (out + empty == 0).then(|| "no dequeue succeeded".to_owned());
+        let unknown_reason = (out + empty == 0).then(|| hints::too_little("no dequeue succeeded"));
         Report::conclude(
             self.name(),
             anomalies,

@@ -6,6 +6,7 @@
 //! may be missing. Results that are impossible in any read are reported for all reads. Sets with removals need the
 //! model `exact-set`. Takes O(n log n) in the total size of the reads.
 
+use crate::explanation::hints;
 use crate::objects::set::additions::{additions, impossible, is_impossible, set_reads};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, EventNumber, History, Key, Op, Value};
@@ -49,7 +50,7 @@ impl Checker for FinalSet {
             }
         }
         if keys.is_empty() {
-            unknown_reasons.push("the history has no operations on sets".to_owned());
+            unknown_reasons.push(hints::too_little("the history has no operations on sets"));
         }
         let summary = format!("{} acknowledged elements are in the last read", counts.added);
         Report::conclude(self.name(), anomalies, unknown_reasons.into_iter().next(), summary)
@@ -63,7 +64,7 @@ impl Checker for FinalSet {
 fn check(key: Key, ops: &[Op<'_>], anomalies: &mut Vec<Anomaly>, counts: &mut Counts) -> Result<(), String> {
     let (additions, set_reads) = (additions(ops), set_reads(ops));
     anomalies.extend(impossible(key, &additions, &set_reads));
-    let read = set_reads.last().ok_or_else(|| format!("no read of {key} succeeded"))?;
+    let read = set_reads.last().ok_or_else(|| hints::too_little(format!("no read of {key} succeeded")))?;
     let seen: BTreeSet<Value> = read.returned_values.iter().copied().collect();
     let recovered = |value: &&Value| additions.get(value).is_some_and(|of| of.acked.is_none());
     counts.recovered += seen.iter().filter(recovered).count();

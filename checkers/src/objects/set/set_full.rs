@@ -8,12 +8,16 @@
 //!
 //! In addition to Jepsen's checker, these are anomalies: an element that one read returns twice, that a read returns
 //! before its addition began, or for which there is no addition or only one that certainly failed. Takes time in the
-//! total size of all reads.
+//! total size of all reads, of which only a bit for each element is kept.
 
+use crate::explanation::hints;
 use crate::objects::set::additions::{Addition, SetRead, additions, impossible, is_impossible, set_reads};
-use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, Op, Value};
+use crate::objects::set::compact_reads::{CompactRead, CompactReads};
+use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
+use history::{Call, Event, History, Key, Malformed, Op, Outcome, ProcessId, Reply, TimedEvent, Value};
 use rustc_hash::FxHashMap;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// Checks all reads of a set for lost elements: those that were acknowledged or read, and that later reads miss for good.
 #[derive(Debug, Clone, Copy, Default)]
@@ -24,24 +28,32 @@ pub struct SetFull {
 }
 
 /// An element that may have been added.
-struct Element {
+struct Element<'r> {
+    value: Value,
     /// The first invocation that may have added it.
     added: usize,
     /// The event from which on it is known.
     known: Option<usize>,
     /// The latest read that returned it, among those that ended after it was added.
-    present: Option<u32>,
+    present: Option<&'r CompactRead>,
     /// The latest read that missed it, among the same.
-    absent: Option<u32>,
-    /// The read that was last found to return it.
-    seen: u32,
+    absent: Option<&'r CompactRead>,
 }
 
-impl Element {
-    fn of(addition: &Addition<'_>) -> Option<Element> {
-        let (added, known) = (addition.possible?, addition.acked.map(|(acked, _)| acked));
-        Some(Element { added, known, present: None, absent: None, seen: u32::MAX })
-    }
+/// Returns the elements that may have been added, with the reads that decide about them.
+fn elements<'r>(additions: &BTreeMap<Value, Addition<'_>>, reads: &'r CompactReads) -> Vec<Element<'r>> {
+    let added: Vec<(Value, usize)> =
+        additions.iter().filter_map(|(value, of)| Some((*value, of.possible?))).collect();
+    let mut order: Vec<&CompactRead> = reads.reads.iter().collect();
+    let first = reads.first_of(&order, true, &added);
+    order.sort_unstable_by_key(|read| Reverse(read.invoked));
+    let [present, absent] = [true, false].map(|contains| reads.first_of(&order, contains, &added));
+    let element = |(place, (value, added)): (usize, (Value, usize))| {
+        let acked = additions[&value].acked.map(|(acked, _)| acked);
+        let known = acked.into_iter().chain(first[place].map(|read| read.completed)).min();
+        Element { value, added, known, present: present[place], absent: absent[place] }
+    };
+    added.into_iter().enumerate().map(element).collect()
 }
 
 /// The number of elements that are stable, lost, never read and stale.
@@ -72,7 +84,68 @@ impl Checker for SetFull {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut tally) = (Vec::new(), Tally::default());
+        let sets = history.by_key().into_iter().map(|(key, ops)| (key, CompactReads::of(set_reads(&ops))));
+        self.check_reads(history, &sets.collect())
+    }
+
+    fn online(&self) -> Option<Box<dyn OnlineChecker + '_>> {
+        let (history, open, sets) = Default::default();
+        Some(Box::new(OnlineSets { checker: *self, history, malformed: None, open, sets }))
+    }
+}
+
+/// A check that keeps the results of reads only in compact form.
+struct OnlineSets {
+    checker: SetFull,
+    /// All events, with empty results of reads.
+    history: History,
+    /// Why an event does not fit into the history, if one did not. Later events are ignored.
+    malformed: Option<Malformed>,
+    /// The key and the invocation of each open read.
+    open: FxHashMap<ProcessId, (Key, usize)>,
+    sets: BTreeMap<Key, CompactReads>,
+}
+
+impl OnlineChecker for OnlineSets {
+    fn observe(&mut self, index: usize, entry: &TimedEvent) {
+        if self.malformed.is_some() {
+            return;
+        }
+        let event = match &entry.event {
+            Event::Invoke { process, call: Call::Elements { key }, .. } => {
+                self.open.insert(*process, (*key, index));
+                entry.event.clone()
+            }
+            Event::Complete { process, outcome } => match (self.open.remove(process), outcome) {
+                (Some((key, invoked)), Outcome::Ok(Reply::List(all))) => {
+                    let read = SetRead { invoked, completed: index, returned_values: all };
+                    self.sets.entry(key).or_default().push(&read);
+                    Event::Complete { process: *process, outcome: Outcome::Ok(Reply::List(Vec::new())) }
+                }
+                _ => entry.event.clone(),
+            },
+            other => other.clone(),
+        };
+        self.malformed = self.history.push(entry.time, event).err();
+    }
+
+    fn violation(&mut self, _: &Budget) -> Option<String> {
+        let report = self.malformed.is_none().then(|| self.checker.check_reads(&self.history, &self.sets))?;
+        crate::checker::violation(&self.checker, report)
+    }
+
+    fn finish(self: Box<Self>, _: &Budget) -> Report {
+        match &self.malformed {
+            Some(malformed) => Report::unknown(self.checker.name(), malformed.to_string()),
+            None => self.checker.check_reads(&self.history, &self.sets),
+        }
+    }
+}
+
+impl SetFull {
+    /// Checks the additions of `history` against the reads of `sets`.
+    fn check_reads(self, history: &History, sets: &BTreeMap<Key, CompactReads>) -> Report {
+        let (mut anomalies, mut tally, unread) = (Vec::new(), Tally::default(), CompactReads::default());
         let keys = history.by_key();
         for (key, ops) in &keys {
             if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
@@ -80,9 +153,14 @@ impl Checker for SetFull {
                     format!("{key} has removals, which are not supported here: use the model exact-set");
                 return Report::unknown(self.name(), unknown_reason);
             }
-            self.check_key(*key, ops, history, &mut anomalies, &mut tally);
+            let (additions, reads) = (additions(ops), sets.get(key).unwrap_or(&unread));
+            anomalies.extend(impossible(*key, &additions, &reads.notable()));
+            for element in elements(&additions, reads) {
+                self.classify(*key, &element, history, &mut anomalies, &mut tally);
+            }
         }
-        let unknown_reason = (tally.stable == 0).then(|| "no element became visible and stayed".to_owned());
+        let unknown_reason =
+            (tally.stable == 0).then(|| hints::too_little("no element became visible and stayed"));
         let summary = format!("{} elements became visible and stayed, none was lost", tally.stable);
         tally.latencies.sort_unstable();
         let quantile = |part: f64| {
@@ -101,20 +179,6 @@ impl Checker for SetFull {
             .measure("stale elements", tally.stale)
             .measure("time to stability, 0/50/95/99/100 %, in ms", quantiles.join(" "))
     }
-}
-
-impl SetFull {
-    fn check_key(
-        &self,
-        key: Key,
-        ops: &[Op<'_>],
-        history: &History,
-        anomalies: &mut Vec<Anomaly>,
-        tally: &mut Tally,
-    ) {
-        anomalies.extend(impossible(key, &additions(ops), &set_reads(ops)));
-        self.missing(key, ops, history, anomalies, tally);
-    }
 
     /// Looks for elements of the set `key` that reads lack although they should contain them. Adds these to
     /// `anomalies`, and counts all elements in `tally`.
@@ -126,51 +190,22 @@ impl SetFull {
         anomalies: &mut Vec<Anomaly>,
         tally: &mut Tally,
     ) {
-        let (additions, set_reads) = (additions(ops), set_reads(ops));
-        let added = additions.iter().filter_map(|(value, of)| Some((*value, Element::of(of)?)));
-        let (values, mut elements): (Vec<Value>, Vec<Element>) = added.unzip();
-        let places: FxHashMap<Value, u32> = values.iter().copied().zip(0..).collect();
-        // From the latest read to the first, so that the first result for each element is the one that counts. These
-        // elements were not missed yet.
-        let mut open: Vec<u32> = (0..elements.len() as u32).collect();
-        for (rank, read) in set_reads.iter().enumerate().rev() {
-            let rank = rank as u32;
-            for place in read.returned_values.iter().filter_map(|value| places.get(value)) {
-                let element = &mut elements[*place as usize];
-                if read.completed > element.added {
-                    element.seen = rank;
-                    element.present.get_or_insert(rank);
-                    element.known =
-                        Some(element.known.map_or(read.completed, |known| known.min(read.completed)));
-                }
-            }
-            open.retain(|place| {
-                let element = &mut elements[*place as usize];
-                let is_missed = element.seen != rank && read.completed > element.added;
-                element.absent = element.absent.or(is_missed.then_some(rank));
-                !is_missed
-            });
-        }
-        for (value, element) in values.iter().zip(&elements) {
-            self.classify(key, *value, element, &set_reads, history, anomalies, tally);
+        let reads = CompactReads::of(set_reads(ops));
+        for element in elements(&additions(ops), &reads) {
+            self.classify(key, &element, history, anomalies, tally);
         }
     }
 
-    #[expect(clippy::too_many_arguments, reason = "one element with all its context")]
     fn classify(
         &self,
         key: Key,
-        value: Value,
-        element: &Element,
-        set_reads: &[SetRead<'_>],
+        element: &Element<'_>,
         history: &History,
         anomalies: &mut Vec<Anomaly>,
         tally: &mut Tally,
     ) {
-        let added = element.added;
-        let [absent, present] =
-            [element.absent, element.present].map(|rank| rank.map(|rank| &set_reads[rank as usize]));
-        let before = |a: Option<&SetRead<'_>>, b: Option<&SetRead<'_>>| match (a, b) {
+        let Element { value, added, present, absent, .. } = *element;
+        let before = |a: Option<&CompactRead>, b: Option<&CompactRead>| match (a, b) {
             (None, Some(_)) => true,
             (Some(a), Some(b)) => a.invoked < b.invoked,
             (_, None) => false,
@@ -326,7 +361,10 @@ mod tests {
                 }
                 let what = match rng.below(3) {
                     0 => format!("add {} ok", rng.below(2)),
-                    _ => format!("elements {}", ["[]", "[0]", "[1]", "[0 1]"][rng.below(4) as usize]),
+                    _ => format!(
+                        "elements {}",
+                        ["[]", "[0]", "[1]", "[0 1]", "[1 0 1]"][rng.below(5) as usize]
+                    ),
                 };
                 text += &format!("{process} {what}{tail}; ");
             }
@@ -341,6 +379,14 @@ mod tests {
             let count =
                 |what: &str| added.iter().filter(|value| defined(&ops, **value) == what).count().to_string();
             let report = SetFull::default().check(&history, &Budget::default());
+            let checker = SetFull::default();
+            let mut online = crate::online(&checker);
+            history.entries().iter().enumerate().for_each(|(index, entry)| online.observe(index, entry));
+            assert_eq!(online.finish(&Budget::default()), report, "{text}");
+            let count_of =
+                |all: &[Anomaly]| all.iter().filter(|anomaly| is_impossible(&anomaly.name)).count();
+            let of_whole_reads = impossible(Key(0), &additions(&ops), &set_reads(&ops));
+            assert_eq!(count_of(&report.anomalies), count_of(&of_whole_reads), "{text}");
             let measure = |name: &str| report.measures.iter().find(|(n, _)| n == name).unwrap().1.clone();
             let all = [measure("stable elements"), measure("lost elements"), measure("elements never read")];
             assert_eq!(all, [count("stable"), count("lost"), count("never read")], "round {round}: {text}");

@@ -41,7 +41,8 @@ use super::recorder::{OnlineTxnChecker, TxnChecker, TxnRecorder};
 use super::saturate::ExecutionKind;
 use super::timestamp_check::TimestampCheck;
 use super::txn_report::{ReportBuilder, checker_bug_message};
-use super::{explainer, order};
+use super::{explainer, order, weaker_level};
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use explain_lists::ListExplainer;
 use history::{EventNumber, History};
@@ -131,14 +132,14 @@ impl TxnChecker for ListAppend {
         let (execution, respects) = (self.expect.execution(), self.expect.respects());
         let lists = replay::ListLengths::new(recorded);
         let stamps = TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, lists);
-        let report = if report_builder.is_violated() {
+        let mut report = if report_builder.is_violated() {
             let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(self.expect));
             let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(self.expect));
             let cycles = cycles.map(|(what, cycle)| explainer::cycle(&explainer, *what, cycle));
             report_builder
                 .report(direct.map(|anomaly| explainer.explain_direct(anomaly)).chain(cycles).collect(), None)
         } else {
-            match self.confirm(&explainer, &analysis, &stamps, (vertices, edges), budget) {
+            match self.confirm(&explainer, &analysis, stamps.is_proof(), (vertices, &edges), budget) {
                 Ok(()) => report_builder.report(Vec::new(), None),
                 Err(Failure::Undecided(unknown_reason)) => {
                     report_builder.report(Vec::new(), Some(unknown_reason))
@@ -149,6 +150,15 @@ impl TxnChecker for ListAppend {
                 }
             }
         };
+        if report_builder.is_violated() && versions.ambiguous.is_empty() {
+            let proves = |level: Isolation, budget: &Budget| {
+                let confirm = || {
+                    ListAppend::new(level).confirm(&explainer, &analysis, false, (vertices, &edges), budget)
+                };
+                level.implies(Isolation::SnapshotIsolation) && confirm().is_ok()
+            };
+            report = weaker_level::add_to(report, self.expect, &report_builder.found, budget, proves);
+        }
         stamps.measure(report).measure("committed appends never read", versions.unseen_appends)
     }
 }
@@ -164,15 +174,15 @@ impl ListAppend {
         self,
         explainer: &ListExplainer<'_>,
         analysis: &CycleAnalysis,
-        stamps: &TimestampCheck,
-        (vertices, edges): (u32, Vec<Edge>),
+        is_proved: bool,
+        (vertices, edges): (u32, &[Edge]),
         budget: &Budget,
     ) -> Result<(), Failure> {
         let (recorded, versions) = (explainer.recorded, explainer.versions);
         if let Some(unknown_reason) = unknown_reason(recorded, versions, analysis, self.expect) {
             return Err(Failure::Undecided(unknown_reason));
         }
-        if stamps.is_proof() || !self.expect.implies(Isolation::SnapshotIsolation) {
+        if is_proved || !self.expect.implies(Isolation::SnapshotIsolation) {
             return Ok(());
         }
         let respects = self.expect.respects();
@@ -182,7 +192,7 @@ impl ListAppend {
         }
         // There is no serial order, so the order of appends that were never read may matter.
         let groups = unseen(recorded, versions);
-        match Polygraph::new(vertices as usize, &edges, &groups, ExecutionKind::Snapshots, respects)
+        match Polygraph::new(vertices as usize, edges, &groups, ExecutionKind::Snapshots, respects)
             .solve(budget)
         {
             PolygraphResult::Serial(_) | PolygraphResult::CheckerBug => {
@@ -234,11 +244,14 @@ fn unknown_reason(
         ));
     }
     if !(0..table.len() as u32).any(|txn| table.has_result(txn)) {
-        return Some("vacuous: no transaction that is known to have committed read anything".to_owned());
+        return Some(hints::too_little(
+            "vacuous: no transaction that is known to have committed read anything",
+        ));
     }
     let what = analysis.uncertain_class(expect)?;
     Some(format!(
-        "{what} was found, which may be G-single: the search that decides this reached its fixed limit"
+        "{what} was found, which may be G-single: the search that decides this reached its fixed limit; expect \
+         snapshot-isolation, which forbids both, or record a shorter history"
     ))
 }
 

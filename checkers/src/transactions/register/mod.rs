@@ -20,6 +20,7 @@
 
 mod explain_registers;
 mod recorded;
+mod repeated_values;
 mod replay;
 mod serial_order;
 mod versions;
@@ -39,7 +40,8 @@ use super::timestamp_check::TimestampCheck;
 use super::txn_report::{ReportBuilder, checker_bug_message};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
 use super::version_index::VersionIndex;
-use super::{explainer, order};
+use super::{explainer, order, weaker_level};
+use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use explain_registers::RegisterExplainer;
 use history::{EventNumber, History, Value};
@@ -52,7 +54,8 @@ const BYTES: usize = 200;
 
 /// Checks transactions of reads and writes of registers against a consistency model.
 ///
-/// Every value must be written at most once to each register, and the initial one never. The verdict is invalid if
+/// Every value should be written at most once to each register, and the initial one never; otherwise a search decides
+/// strict serializability, and with it every model if it finds an order. The verdict is invalid if
 /// and only if an anomaly was found that the model forbids. What the verdict valid means depends on the model:
 ///
 /// * serializable models: a serial order was found, executed again, and explains every read;
@@ -115,29 +118,49 @@ impl TxnChecker for RwRegister {
         let registers = replay::Registers::new(recorded, self.initial);
         let stamps =
             TimestampCheck::check_order(&explainer, &versions.committed, execution, respects, registers);
-        if report_builder.is_violated() {
+        let mut anomalies = Vec::new();
+        let decided = if report_builder.is_violated() {
             let direct = direct.kept.iter().filter(|anomaly| anomaly.what.forbidden_by(self.expect));
             let cycles = analysis.cycles.iter().filter(|(what, _)| what.forbidden_by(self.expect));
             let cycles = cycles.map(|(what, cycle)| explainer::cycle(&explainer, *what, cycle));
-            let anomalies = direct.map(|anomaly| explainer.explain_direct(anomaly)).chain(cycles).collect();
-            return stamps.measure(report_builder.report(self.hinted(&explainer, anomalies), None));
-        }
-        if let Some(unknown_reason) = unknown_reason(recorded, &versions, &analysis, self.expect) {
-            return stamps.measure(report_builder.report(Vec::new(), Some(unknown_reason)));
-        }
-        drop(analysis);
-        let searched = if stamps.is_proof() { Ok(()) } else { self.search(&explainer, known, budget) };
-        stamps.measure(match searched {
-            Ok(()) => report_builder.report(Vec::new(), None),
-            Err(Failure::Undecided(unknown_reason)) => {
-                report_builder.report(Vec::new(), Some(unknown_reason))
+            anomalies.extend(direct.map(|anomaly| explainer.explain_direct(anomaly)).chain(cycles));
+            Ok(())
+        } else if let Some(unknown_reason) = unknown_reason(recorded, &analysis, self.expect) {
+            Err(Failure::Undecided(unknown_reason))
+        } else if let Some(version) = versions.ambiguous.first() {
+            self.search_with_repeated_value(&explainer, *version, budget)
+        } else {
+            drop(analysis);
+            if stamps.is_proof() { Ok(()) } else { self.search(&explainer, &known, budget) }
+        };
+        match decided {
+            Ok(()) => {}
+            Err(Failure::Undecided(why)) => {
+                return stamps.measure(report_builder.report(Vec::new(), Some(why)));
             }
-            Err(Failure::Violated(what, anomalies)) => {
-                report_builder.found.insert(what, anomalies.len());
-                report_builder.report(self.hinted(&explainer, anomalies), None)
+            Err(Failure::Violated(what, found)) => {
+                report_builder.found.insert(what, found.len());
+                anomalies = found;
             }
-        })
+        }
+        if !report_builder.is_violated() {
+            return stamps.measure(report_builder.report(Vec::new(), None));
+        }
+        let mut report = report_builder.report(self.hinted(&explainer, anomalies), None);
+        if versions.ambiguous.is_empty() {
+            let proves = |expect: Isolation, budget: &Budget| {
+                is_decided(expect) && RwRegister { expect, ..self }.search(&explainer, &known, budget).is_ok()
+            };
+            report = weaker_level::add_to(report, self.expect, &report_builder.found, budget, proves);
+        }
+        stamps.measure(report)
     }
+}
+
+/// Returns whether [`RwRegister::search`] decides a model, so that a pass proves it.
+fn is_decided(model: Isolation) -> bool {
+    use Isolation::{Causal, RcAtomicVisibility, ReadAtomic};
+    model.execution().is_some() || matches!(model, RcAtomicVisibility | ReadAtomic | Causal)
 }
 
 impl RwRegister {
@@ -151,11 +174,35 @@ impl RwRegister {
         if self.initial.is_none() { explainer.hinted(anomalies) } else { anomalies }
     }
 
+    /// Decides a history in which this version was written twice. Only strict serializability can be decided then; if it
+    /// holds, so does every model.
+    fn search_with_repeated_value(
+        self,
+        explainer: &RegisterExplainer<'_>,
+        version: u32,
+        budget: &Budget,
+    ) -> Result<(), Failure> {
+        let why = match repeated_values::find_order(explainer, self.initial, budget) {
+            Err(Failure::Undecided(why)) => why,
+            Err(Failure::Violated(..)) if self.expect != Isolation::StrictSerializable => {
+                "the history is not strict-serializable, and no other level can be decided then".to_owned()
+            }
+            decided => return decided,
+        };
+        let (key, value) = explainer.recorded.versions[version as usize];
+        let value = value.map_or_else(|| "nil".to_owned(), |value| value.to_string());
+        Err(Failure::Undecided(format!(
+            "{value} was written to {} more than once, or is its initial value: {why}; write every value once at most to \
+             each register",
+            explainer.recorded.table.key(key)
+        )))
+    }
+
     /// Decides what the known dependencies leave open.
     fn search(
         self,
         explainer: &RegisterExplainer<'_>,
-        known: KnownDependencies,
+        known: &KnownDependencies,
         budget: &Budget,
     ) -> Result<(), Failure> {
         let (recorded, versions) = (explainer.recorded, explainer.versions);
@@ -194,7 +241,7 @@ impl RwRegister {
     fn find_version_order(
         self,
         explainer: &RegisterExplainer<'_>,
-        known: KnownDependencies,
+        known: &KnownDependencies,
         budget: &Budget,
     ) -> Result<(), Failure> {
         let (recorded, versions) = (explainer.recorded, explainer.versions);
@@ -206,7 +253,7 @@ impl RwRegister {
         }
         let mut groups = groups(recorded, versions);
         if execution == ExecutionKind::Serial || respects != Order::Realtime {
-            guess_version_times(&recorded.table, &index, &known, execution, &mut groups);
+            guess_version_times(&recorded.table, &index, known, execution, &mut groups);
         }
         let polygraph = Polygraph::new(known.vertices as usize, &known.edges, &groups, execution, respects);
         let is_txn = |v: &u32| (*v as usize) < recorded.table.len() && versions.committed[*v as usize];
@@ -270,26 +317,19 @@ enum Failure {
 /// Returns why the verdict must be unknown, although no forbidden anomaly was found.
 fn unknown_reason(
     recorded: &RecordedRegisters,
-    versions: &RegisterVersions,
     analysis: &CycleAnalysis,
     expect: Isolation,
 ) -> Option<String> {
     let table = &recorded.table;
-    if let Some(version) = versions.ambiguous.first() {
-        let (key, value) = recorded.versions[*version as usize];
-        let value = value.map_or_else(|| "nil".to_owned(), |value| value.to_string());
-        return Some(format!(
-            "{value} was written to {} more than once, or is its initial value; every value must be written once at most to \
-             each register",
-            table.key(key)
-        ));
-    }
     if !(0..table.len() as u32).any(|txn| table.has_result(txn)) {
-        return Some("vacuous: no transaction that is known to have committed read anything".to_owned());
+        return Some(hints::too_little(
+            "vacuous: no transaction that is known to have committed read anything",
+        ));
     }
     let what = analysis.uncertain_class(expect)?;
     Some(format!(
-        "{what} was found, which may be G-single: the search that decides this reached its fixed limit"
+        "{what} was found, which may be G-single: the search that decides this reached its fixed limit; expect \
+         snapshot-isolation, which forbids both, or record a shorter history"
     ))
 }
 

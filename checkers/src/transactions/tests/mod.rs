@@ -15,10 +15,12 @@ mod oracle;
 mod proofs;
 mod random;
 mod registers;
+mod repeated_values;
 mod reported_alone;
 mod stamps;
 mod table;
 mod txn;
+mod weaker_level;
 
 use crate::testing::cases::cases;
 use history::Rng;

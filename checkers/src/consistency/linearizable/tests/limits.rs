@@ -104,6 +104,28 @@ fn an_undecided_key_does_not_hide_a_violation_on_another() {
 }
 
 #[test]
+fn a_long_search_is_cut_short_if_another_key_has_a_violation() {
+    let shape = Shape {
+        ops: 2_000,
+        clients: 60,
+        keys: 1,
+        rotate: NEVER_ROTATE,
+        values: Some(30),
+        unknown: 20,
+        mix: [1, 1, 1],
+    };
+    let mut history = simulate(shape, 1);
+    let (process, node, key) = (ProcessId(1_000_000), NodeId(1), Key(9));
+    let end = history.entries().last().unwrap().time;
+    history.push(end, Event::Invoke { process, node, call: Call::Read { key } }).unwrap();
+    history
+        .push(end, Event::Complete { process, outcome: Outcome::Ok(Reply::Read(Some(Value(4)))) })
+        .unwrap();
+    let report = check(&history, &Budget::new(Duration::from_secs(600), 1 << 30));
+    assert!(report.summary.ends_with("the violation of another key was found"), "{}", report.summary);
+}
+
+#[test]
 fn an_empty_history_is_unknown() {
     let report = check(&History::new(), &Budget::default());
     assert_eq!(report.verdict, Verdict::Unknown);

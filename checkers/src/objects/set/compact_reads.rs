@@ -1,0 +1,173 @@
+//! Stores the reads of a set with a bit for each element.
+//!
+//! A set that is read throughout a run returns the same elements again and again, so that the reads together grow with
+//! the square of the length of the run. As bits they take a thirty-second of the memory, and 64 elements are compared at once.
+
+use super::additions::SetRead;
+use history::Value;
+use rustc_hash::FxHashMap;
+
+/// A set of element numbers: the words of a bit set that are not zero, each with its index, ascending.
+type Bits = Vec<(u32, u64)>;
+
+/// The successful reads of one set. Elements are numbered in the order in which they were first returned.
+#[derive(Default)]
+pub(super) struct CompactReads {
+    /// The reads in the order of their completions.
+    pub reads: Vec<CompactRead>,
+    numbers: FxHashMap<Value, u32>,
+    /// Each element, with the number of the one that followed it when it was last read. Most systems return elements in
+    /// the same order each time, so this saves looking them up.
+    elements: Vec<(Value, u32)>,
+    /// The bits of the read that is being added; all zero in between.
+    scratch: Vec<u64>,
+}
+
+/// One read of the whole set.
+pub(super) struct CompactRead {
+    /// The event index of the invocation.
+    pub invoked: usize,
+    /// The event index of the completion.
+    pub completed: usize,
+    bits: Bits,
+    /// The elements that no read had returned before, and two more copies of those that this one returned twice.
+    notable: Vec<Value>,
+}
+
+impl CompactReads {
+    /// Stores these reads, which may be in any order.
+    pub fn of(mut reads: Vec<SetRead<'_>>) -> CompactReads {
+        reads.sort_unstable_by_key(|read| read.completed);
+        let mut compact = CompactReads::default();
+        reads.iter().for_each(|read| compact.push(read));
+        compact
+    }
+
+    /// Adds the read that completed next.
+    pub fn push(&mut self, read: &SetRead<'_>) {
+        let (mut notable, mut words) = (Vec::new(), Vec::new());
+        let (mut previous, mut guess) = (usize::MAX, 0);
+        for value in read.returned_values {
+            if self.elements.get(guess).is_none_or(|(guessed, _)| guessed != value) {
+                guess = self.number_or_new(*value, &mut notable);
+                if let Some((_, next)) = self.elements.get_mut(previous) {
+                    *next = guess as u32;
+                }
+            }
+            let (word, bit) = (&mut self.scratch[guess / 64], 1 << (guess % 64));
+            if *word == 0 {
+                words.push((guess / 64) as u32);
+            } else if *word & bit != 0 {
+                notable.extend([*value; 2]);
+            }
+            *word |= bit;
+            (previous, guess) = (guess, self.elements[guess].1 as usize);
+        }
+        words.sort_unstable();
+        let bits = words.iter().map(|word| (*word, std::mem::take(&mut self.scratch[*word as usize])));
+        let (invoked, completed) = (read.invoked, read.completed);
+        self.reads.push(CompactRead { invoked, completed, bits: bits.collect(), notable });
+    }
+
+    fn number_or_new(&mut self, value: Value, new: &mut Vec<Value>) -> usize {
+        *self.numbers.entry(value).or_insert_with(|| {
+            new.push(value);
+            self.elements.push((value, 0));
+            self.scratch.resize(self.elements.len().div_ceil(64), 0);
+            self.elements.len() as u32 - 1
+        }) as usize
+    }
+
+    /// Returns the reads with only those elements that can show an impossible result: the first to complete of the reads
+    /// with an element, and each read that returned one twice.
+    pub fn notable(&self) -> Vec<SetRead<'_>> {
+        let reads = self.reads.iter().map(|read| SetRead {
+            invoked: read.invoked,
+            completed: read.completed,
+            returned_values: &read.notable,
+        });
+        reads.collect()
+    }
+
+    /// Returns for each of the `wanted` elements the first read of `order` that `contains` it, or that does not. Each element
+    /// is given with an event; only reads that completed after it count.
+    pub fn first_of<'r>(
+        &self,
+        order: &[&'r CompactRead],
+        contains: bool,
+        wanted: &[(Value, usize)],
+    ) -> Vec<Option<&'r CompactRead>> {
+        // Elements that were never read get the numbers after all others.
+        let known = self.elements.len();
+        let mut places = vec![0; known + wanted.len()];
+        let mut all = vec![0u64; places.len().div_ceil(64)];
+        for (place, (value, _)) in wanted.iter().enumerate() {
+            let number = self.numbers.get(value).map_or(known + place, |number| *number as usize);
+            places[number] = place;
+            all[number / 64] |= 1 << (number % 64);
+        }
+        let mut open: Bits = (0..).zip(all).collect();
+        // The last completion of each read and those after it: no later read counts for an element that was added after that.
+        let mut ends: Vec<usize> = order.iter().map(|read| read.completed).collect();
+        (1..ends.len()).rev().for_each(|at| ends[at - 1] = ends[at - 1].max(ends[at]));
+        let mut found = vec![None; wanted.len()];
+        for (read, end) in order.iter().zip(ends) {
+            let mut words = read.bits.iter().peekable();
+            open.retain_mut(|(index, open)| {
+                while words.next_if(|(other, _)| other < index).is_some() {}
+                let word = words.next_if(|(other, _)| other == index).map_or(0, |(_, word)| *word);
+                let mut matching = *open & if contains { word } else { !word };
+                while matching != 0 {
+                    let bit = matching.trailing_zeros() as usize;
+                    matching &= matching - 1;
+                    let place = places[*index as usize * 64 + bit];
+                    let (_, since) = wanted[place];
+                    if read.completed > since || end <= since {
+                        found[place] = Some(*read).filter(|read| read.completed > since);
+                        *open &= !(1 << bit);
+                    }
+                }
+                *open != 0
+            });
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::cases::cases;
+    use history::Rng;
+
+    #[test]
+    fn the_first_read_is_the_one_that_a_plain_search_finds() {
+        let mut rng = Rng::new(3);
+        for _ in 0..cases(100) {
+            let mut results: Vec<Vec<Value>> = Vec::new();
+            for _ in 0..8 {
+                let share = [0, 20, 500, 1000][rng.below(4) as usize];
+                let mut all: Vec<Value> = (0..200).filter(|_| rng.permille(share)).map(Value).collect();
+                if rng.permille(300) {
+                    rng.shuffle(&mut all);
+                }
+                results.push(all);
+            }
+            let reads = results.iter().enumerate();
+            let reads = reads.map(|(at, all)| SetRead { invoked: at, completed: at, returned_values: all });
+            let compact = CompactReads::of(reads.collect());
+            let mut order: Vec<&CompactRead> = compact.reads.iter().collect();
+            rng.shuffle(&mut order);
+            let wanted: Vec<(Value, usize)> =
+                (50..250).map(|at| (Value(at), rng.below(8) as usize)).collect();
+            for contains in [false, true] {
+                for ((value, since), found) in wanted.iter().zip(compact.first_of(&order, contains, &wanted))
+                {
+                    let fits = |at: &usize| at > since && results[*at].contains(value) == contains;
+                    let expected = order.iter().map(|read| read.completed).find(fits);
+                    assert_eq!(found.map(|read| read.completed), expected, "{value}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Decides strict serializability of registers to which a value is written more than once, as in Knossos's
+//! `multi-register`.
+//!
+//! A read then does not show which write it returned, so no dependencies are known. But strict serializability is
+//! linearizability of one object that consists of all registers (Herlihy and Wing, TOPLAS 12(3), 1990), and that can be
+//! searched for. Registers that no chain of transactions connects are separate objects.
+
+use super::Failure;
+use super::explain_registers::RegisterExplainer;
+use super::recorded::RecordedRegisters;
+use crate::consistency::linearizable::{Linearized, linearize};
+use crate::transactions::explainer;
+use crate::transactions::phenomenon::{Order, Phenomenon};
+use crate::transactions::txn_table::{MicroOp, TxnOutcome, UNREAD};
+use crate::{Anomaly, Budget, Interpretation, Item, Model, NEVER, Object};
+use history::{Op, Value};
+use petgraph::unionfind::UnionFind;
+use std::collections::BTreeMap;
+
+/// The most transactions that an explanation lists.
+const LISTED: usize = 16;
+
+/// Stands for the initial value among the numbers of versions.
+const INITIAL: u32 = u32::MAX;
+
+/// This many registers as one object.
+struct Registers(usize);
+
+/// A write, or a read with a known result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Access {
+    /// The place of the register in the state.
+    register: usize,
+    version: u32,
+    is_write: bool,
+}
+
+impl Model for Registers {
+    type State = Vec<u32>;
+    type Action = Vec<Access>;
+
+    fn initial(&self) -> Vec<u32> {
+        vec![INITIAL; self.0]
+    }
+
+    fn step(&self, state: &Vec<u32>, txn: &Vec<Access>) -> Option<Vec<u32>> {
+        let mut after = state.clone();
+        for access in txn {
+            if access.is_write {
+                after[access.register] = access.version;
+            } else if after[access.register] != access.version {
+                return None;
+            }
+        }
+        Some(after)
+    }
+
+    fn observes(&self, txn: &Vec<Access>) -> bool {
+        !txn.iter().any(|access| access.is_write)
+    }
+
+    fn bounded(&self) -> bool {
+        true
+    }
+
+    fn weight(&self, state: &Vec<u32>) -> usize {
+        size_of::<Vec<u32>>() + size_of_val(state.as_slice())
+    }
+}
+
+impl Object for Registers {
+    /// The items are made from recorded transactions, not from calls.
+    fn meaning(&self, _: &Op<'_>) -> Interpretation<Vec<Access>> {
+        Interpretation::Unsupported
+    }
+
+    fn relax(&self, txn: &Vec<Access>) -> Option<Vec<Access>> {
+        (!self.observes(txn)).then(|| txn.iter().copied().filter(|access| access.is_write).collect())
+    }
+}
+
+/// Searches for a serial order of all transactions that respects real time.
+pub(super) fn find_order(
+    explainer: &RegisterExplainer<'_>,
+    initial: Option<Value>,
+    budget: &Budget,
+) -> Result<(), Failure> {
+    let mut objects = objects(explainer.recorded, initial);
+    // The small ones first, so that a long search does not hide their violations.
+    objects.sort_by_key(|(_, items)| items.len());
+    let mut result = Ok(());
+    for (registers, items) in objects {
+        match linearize(&registers, &items, budget) {
+            Linearized::Valid => {}
+            Linearized::Invalid(evidence) => {
+                let what = Phenomenon::NoOrder(Order::Realtime);
+                return Err(Failure::Violated(what, vec![explain(explainer, what, &evidence.core)]));
+            }
+            Linearized::Unknown(why) => result = result.and(Err(Failure::Undecided(why))),
+        }
+    }
+    result
+}
+
+/// Returns each group of registers that transactions connect, with the transactions that may have taken effect.
+fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registers, Vec<Item<Vec<Access>>>)> {
+    let table = &recorded.table;
+    let known = |txn: u32| table.mops(txn).iter().filter(|mop| mop.is_write() || mop.arg != UNREAD);
+    let txns = || (0..table.len() as u32).filter(|txn| table.outcome_of(*txn) != TxnOutcome::Fail);
+    let mut groups = UnionFind::<u32>::new(table.keys());
+    for txn in txns() {
+        for (one, next) in known(txn).zip(known(txn).skip(1)) {
+            groups.union(one.key(), next.key());
+        }
+    }
+    let groups = groups.into_labeling();
+    let (mut objects, mut places) = (BTreeMap::new(), Vec::new());
+    for group in &groups {
+        let (Registers(count), _) = objects.entry(*group).or_insert((Registers(0), Vec::new()));
+        places.push(*count);
+        *count += 1;
+    }
+    let access = |mop: &MicroOp| {
+        let version = if recorded.versions[mop.arg as usize].1 == initial { INITIAL } else { mop.arg };
+        Access { register: places[mop.key() as usize], version, is_write: mop.is_write() }
+    };
+    for txn in txns() {
+        let object = known(txn).next().and_then(|mop| objects.get_mut(&groups[mop.key() as usize]));
+        let Some((_, items)) = object else { continue };
+        let returned = if table.outcome_of(txn) == TxnOutcome::Ok { table.completed(txn) } else { NEVER };
+        items.push(Item { action: known(txn).map(access).collect(), invoked: table.invoked(txn), returned });
+    }
+    objects.into_values().collect()
+}
+
+/// Lists the transactions that rule out every order. `core` has their invocations, ascending.
+fn explain(explainer: &RegisterExplainer<'_>, what: Phenomenon, core: &[u32]) -> Anomaly {
+    let table = &explainer.recorded.table;
+    let in_core = |txn: &u32| core.binary_search(&table.invoked(*txn)).is_ok();
+    let txns: Vec<u32> = (0..table.len() as u32).filter(in_core).collect();
+    let mut story = "No serial order that respects real time explains what these transactions read, whichever write of a \
+                     value each read returned:"
+        .to_owned();
+    // The last ones are those at which every order fails.
+    let skipped = txns.len().saturating_sub(LISTED);
+    if skipped > 0 {
+        story += &format!("\n{skipped} earlier transactions, and");
+    }
+    for (number, txn) in (1..).zip(&txns[skipped..]) {
+        story += &format!("\nT{number} is {}.", explainer::txn(explainer, *txn));
+    }
+    Anomaly::new(&what.to_string(), None, story, explainer::events(table, &txns[skipped..]))
+}
