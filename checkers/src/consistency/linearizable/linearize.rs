@@ -33,6 +33,17 @@ pub(crate) struct NoOrder {
 
 /// Checks whether the operations of one object are linearizable. `items` must be sorted by invocation.
 pub(crate) fn linearize<O: Object>(object: &O, items: &[Item<O::Action>], budget: &Budget) -> Linearized {
+    linearize_reducing(object, items, usize::MAX, budget)
+}
+
+/// Checks like [`linearize`], but reduces a violation only if at most `most` operations had begun by then. Otherwise its
+/// evidence consists of all of them.
+pub(crate) fn linearize_reducing<O: Object>(
+    object: &O,
+    items: &[Item<O::Action>],
+    most: usize,
+    budget: &Budget,
+) -> Linearized {
     let shared = SharedBudget::new(budget);
     if shared.reserve(items.len() * BYTES_PER_OP).is_err() {
         return Linearized::Unknown(format!(
@@ -48,6 +59,11 @@ pub(crate) fn linearize<O: Object>(object: &O, items: &[Item<O::Action>], budget
         SearchResult::Order(order) if verify_order::explains(object, items, &order) => Linearized::Valid,
         SearchResult::Order(_) => contradiction(),
         SearchResult::NoOrder { stuck } => {
+            let begun = &items[..items.partition_point(|item| item.invoked < stuck)];
+            if begun.len() > most {
+                let core = begun.iter().map(|item| item.invoked).collect();
+                return Linearized::Invalid(NoOrder { stuck, core, before: None });
+            }
             let budget = budget.at_most(SHRINK_TIME, budget.bytes);
             let core = shrink::shrink(object, items, stuck, &budget);
             if recheck::rules_out(object, &core, recheck::MANY, budget.bytes) == Some(false) {

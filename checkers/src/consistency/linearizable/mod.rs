@@ -39,7 +39,7 @@ mod verify_order;
 
 pub(crate) use configuration_set::ConfigurationSet;
 pub(crate) use explain::OpExplainer;
-pub(crate) use linearize::{Linearized, NoOrder, linearize};
+pub(crate) use linearize::{Linearized, NoOrder, linearize, linearize_reducing};
 pub(crate) use prepare::Prepared;
 pub(crate) use shared_budget::{SharedBudget, StopReason};
 pub(crate) use state_cache::{IMPOSSIBLE_STEP, NumberedModel, StateCache};

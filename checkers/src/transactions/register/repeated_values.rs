@@ -8,17 +8,21 @@
 use super::Failure;
 use super::explain_registers::RegisterExplainer;
 use super::recorded::RecordedRegisters;
-use crate::consistency::linearizable::{Linearized, linearize};
+use crate::consistency::linearizable::{Linearized, NoOrder, linearize_reducing};
 use crate::transactions::explainer;
 use crate::transactions::phenomenon::{Order, Phenomenon};
 use crate::transactions::txn_table::{MicroOp, TxnOutcome, UNREAD};
 use crate::{Anomaly, Budget, Interpretation, Item, Model, NEVER, Object};
-use history::{Op, Value};
+use history::{EventNumber, Op, Value};
 use petgraph::unionfind::UnionFind;
 use std::collections::BTreeMap;
 
 /// The most transactions that an explanation lists.
 const LISTED: usize = 16;
+
+/// The most transactions that are reduced to a few. Of more, hardly any can be left out: an earlier write that may take
+/// effect at any time explains every read of its value.
+const MOST_REDUCED: usize = 100;
 
 /// Stands for the initial value among the numbers of versions.
 const INITIAL: u32 = u32::MAX;
@@ -90,11 +94,11 @@ pub(super) fn find_order(
     objects.sort_by_key(|(_, items)| items.len());
     let mut result = Ok(());
     for (registers, items) in objects {
-        match linearize(&registers, &items, budget) {
+        match linearize_reducing(&registers, &items, MOST_REDUCED, budget) {
             Linearized::Valid => {}
             Linearized::Invalid(evidence) => {
                 let what = Phenomenon::NoOrder(Order::Realtime);
-                return Err(Failure::Violated(what, vec![explain(explainer, what, &evidence.core)]));
+                return Err(Failure::Violated(what, vec![explain(explainer, what, &evidence)]));
             }
             Linearized::Unknown(why) => result = result.and(Err(Failure::Undecided(why))),
         }
@@ -133,21 +137,20 @@ fn objects(recorded: &RecordedRegisters, initial: Option<Value>) -> Vec<(Registe
     objects.into_values().collect()
 }
 
-/// Lists the transactions that rule out every order. `core` has their invocations, ascending.
-fn explain(explainer: &RegisterExplainer<'_>, what: Phenomenon, core: &[u32]) -> Anomaly {
-    let table = &explainer.recorded.table;
-    let in_core = |txn: &u32| core.binary_search(&table.invoked(*txn)).is_ok();
-    let txns: Vec<u32> = (0..table.len() as u32).filter(in_core).collect();
-    let mut story = "No serial order that respects real time explains what these transactions read, whichever write of a \
-                     value each read returned:"
-        .to_owned();
-    // The last ones are those at which every order fails.
-    let skipped = txns.len().saturating_sub(LISTED);
-    if skipped > 0 {
-        story += &format!("\n{skipped} earlier transactions, and");
-    }
-    for (number, txn) in (1..).zip(&txns[skipped..]) {
+/// Lists the transactions that rule out every order: the last ones, and that at which every order fails.
+fn explain(explainer: &RegisterExplainer<'_>, what: Phenomenon, evidence: &NoOrder) -> Anomaly {
+    let (table, NoOrder { stuck, core, .. }) = (&explainer.recorded.table, evidence);
+    let last = &core[core.len().saturating_sub(LISTED)..];
+    let is_listed = |txn: &u32| last.contains(&table.invoked(*txn)) || table.completed(*txn) == *stuck;
+    let txns: Vec<u32> = (0..table.len() as u32).filter(is_listed).collect();
+    let earlier = if core.len() > txns.len() { " and the earlier ones" } else { "" };
+    let mut story = format!(
+        "No serial order that respects real time explains what these transactions{earlier} read, whichever write of a \
+         value each read returned. Every order fails by event {}.",
+        EventNumber::from(*stuck)
+    );
+    for (number, txn) in (1..).zip(&txns) {
         story += &format!("\nT{number} is {}.", explainer::txn(explainer, *txn));
     }
-    Anomaly::new(&what.to_string(), None, story, explainer::events(table, &txns[skipped..]))
+    Anomaly::new(&what.to_string(), None, story, explainer::events(table, &txns))
 }

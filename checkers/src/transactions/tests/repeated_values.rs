@@ -57,3 +57,11 @@ fn a_value_may_be_written_again_and_may_be_the_initial_one() {
         assert_eq!(report.verdict, verdict, "{text}, {expect}: {report}");
     }
 }
+
+#[test]
+fn a_long_history_is_explained_by_its_last_transactions_before_the_violation() {
+    let rounds = "A txn w1=0 w2=0; B txn w1=1 w2=1; ".repeat(100);
+    let report = RwRegister::default().report(&script(&format!("{rounds}C txn r1=1 r2=0; {rounds}")));
+    assert_eq!(report.verdict, Verdict::Invalid, "{report}");
+    assert_eq!(report.anomalies[0].events, (370..402).collect::<Vec<usize>>());
+}
