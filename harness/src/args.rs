@@ -40,7 +40,7 @@ pub enum Command {
     /// List systems, workloads, faults, targets, bugs and models
     List(ListArgs),
     /// Show which faults each target can inject here, and how to enable the others. With a definition: start its cluster
-    /// and execute one operation of each workload
+    /// and execute the operations of each workload
     Doctor(DoctorArgs),
     /// Write an example of a system with its definition and its client, to replace by your own
     Init(InitArgs),
@@ -540,7 +540,7 @@ pub struct CleanArgs {
         used, or without these flags at least one target; 2 otherwise. A target can be used even if it does not support every fault."
 )]
 pub struct DoctorArgs {
-    /// Definition to try: starts a cluster and executes one operation of each workload
+    /// Definition to try: starts a cluster and executes the operations of each workload
     pub system: Option<String>,
     /// Options for nodes on other hosts (`--on ssh`).
     #[command(flatten)]

@@ -268,16 +268,25 @@ fn nemesis_spec(
         }
     };
     let lacks_leader = |fault: &FaultSpec| fault.needs_leader() && !system.reports_leader();
-    if let Some(fault) = spec.fault_specs.iter().find(|fault| lacks_leader(fault)) {
-        let why = format!("the nodes of {} do not report which of them is the leader", system.name());
-        return Err(HarnessError::new(format!("inject {fault}"), why).advise(
-            "Select other nodes or moments, or add the probe `leader` to [cluster] in the definition (docs/reference/definitions.md).",
-        ));
-    }
+    check_leader(&system, &spec.fault_specs)?;
     let mut spec = if args.swarm { nemesis::swarm(spec, &abilities.messages, rng) } else { spec };
     // A swarm may add a fault that waits for a new leader.
     spec.fault_specs.retain(|fault| !lacks_leader(fault));
     Ok(spec)
+}
+
+/// Refuses faults that select the leader of a system that reports none.
+///
+/// # Errors
+/// If there is such a fault.
+pub fn check_leader(system: &SystemSpec, faults: &[FaultSpec]) -> Result<(), HarnessError> {
+    let Some(fault) = faults.iter().find(|fault| fault.needs_leader() && !system.reports_leader()) else {
+        return Ok(());
+    };
+    let why = format!("the nodes of {} do not report which of them is the leader", system.name());
+    Err(HarnessError::new(format!("inject {fault}"), why).advise(
+        "Select other nodes or moments, or add the probe `leader` to [cluster] in the definition (docs/reference/definitions.md).",
+    ))
 }
 
 fn read(path: &Path) -> Result<String, HarnessError> {

@@ -82,7 +82,7 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
         home: directory.path().to_owned(),
     };
     let mut cluster = deployment.prepare()?;
-    faults::tolerated_faults(&system, &cluster.abilities())?;
+    faults::check_leader(&system, &faults::tolerated_faults(&system, &cluster.abilities())?)?;
     step("definition", "valid");
     let begin = Instant::now();
     cluster.expect_clients(1);

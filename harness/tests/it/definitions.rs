@@ -15,6 +15,7 @@ fn doctor_and_test_refuse_the_same_mistakes_before_anything_starts() {
         (GUARANTEE, "register = \"linearizable\"\nsett = \"all\"", "there is no such workload"),
         (GUARANTEE, "register = \"linearizable\"\nlin-kv = \"sequential\"", "register is there twice"),
         ("\"pause\"]", "\"paws\"]", "`faults` in [guarantees]"),
+        ("\"pause\"]", "\"pause:primaries\"]", "do not report which of them is the leader"),
         (command, "driver = \"nats\"", "which the workload register needs"),
         (command, "driver = \"redis\"\ntls = true", "do not support TLS"),
         ("[[process]]\nname = \"kv\"", "[[process]]\nname = \"bin/kv\"", "without /"),

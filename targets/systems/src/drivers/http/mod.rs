@@ -227,7 +227,7 @@ impl Connection {
                 Err(error) => return Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
             };
             // Some services quote the request in an error, and the history quotes the error.
-            if let Some(password) = password.as_ref().filter(|_| response.status >= 300) {
+            if let Some(password) = &password {
                 response.text = response.text.replace(password, "…");
             }
             let Some((node, location)) = self.redirect(&request, &response) else { return Ok(response) };
@@ -409,8 +409,8 @@ mod tests {
     #[tokio::test]
     async fn an_error_that_quotes_the_password_is_kept_without_it() {
         let driver = http("password = 'sesame'\nwrite = { request = 'PUT /?t={{ password }}' }").unwrap();
-        let outcome = mock_server::call(&driver, b"", &[response("401 X", "sesame is wrong")], &WRITE).await;
-        assert_eq!(outcome.to_string(), "unknown: status 401: … is wrong");
+        let outcome = mock_server::call(&driver, b"", &[response("200 OK", "sesame is wrong")], &WRITE).await;
+        assert!(outcome.to_string().starts_with("unknown: status 200: … is wrong"), "{outcome}");
     }
 
     #[tokio::test]

@@ -3,7 +3,7 @@
 //! A status of 2xx alone proves nothing: services report errors, missed conditions and queued requests with it. So a response
 //! counts as a success only if every part of it is understood, or if the definition says how to recognise one.
 
-use super::operation::{Operation, TemplateValues};
+use super::operation::{Condition, Operation, TemplateValues};
 use crate::drivers::excerpt;
 use crate::drivers::http_connection::Response;
 use crate::json_lines;
@@ -85,11 +85,15 @@ pub fn outcome(operation: &Operation, call: &Call, response: &Response) -> Outco
 /// shows that.
 fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<Option<Reply>, String> {
     let values = TemplateValues::of(call);
-    let holds = |condition: &Option<_>| condition.as_ref().is_some_and(|it| values.meet(it, response));
     let status = response.status;
-    let is_finished =
-        FINISHED.contains(&status) || operation.ok_if.as_ref().is_some_and(|it| it.uses("status"));
-    let (is_missing, has_failed) = (holds(&operation.missing_if), holds(&operation.fail_if));
+    // What the body of a server's error lacks or denies proves nothing, unless the condition was written with the status in mind.
+    let holds = |condition: &Option<Condition>, is_usual: bool| {
+        condition.as_ref().is_some_and(|it| (is_usual || it.uses("status")) && values.meet(it, response))
+    };
+    let is_finished = FINISHED.contains(&status);
+    let is_missing = holds(&operation.missing_if, is_finished || status == 404);
+    let has_failed =
+        holds(&operation.fail_if, is_finished || ((400..500).contains(&status) && status != 408));
     if operation.missing.contains(&status) || (is_missing && !has_failed) {
         return Ok(Some(match call {
             Call::Contains { .. } => Reply::Is(false),
@@ -99,7 +103,7 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     if operation.fail.contains(&status) {
         return Ok(None);
     }
-    let is_confirmed = is_finished && holds(&operation.ok_if);
+    let is_confirmed = holds(&operation.ok_if, is_finished);
     match (has_failed, is_confirmed) {
         (true, true) => return Err("both `ok_if` and `fail_if` hold".to_owned()),
         (true, false) => return Ok(None),
@@ -362,9 +366,17 @@ mod tests {
                 (rows, 202, r#"{"rows": 1}"#, "unknown"),
                 ("ok_if = 'status == 202'", 202, "", "ok"),
                 ("ok_if = '{{ json.value == value }}'", 200, r#"{"value": 5}"#, "ok"),
-                ("fail_if = 'not json.applied'", 500, r#"{"error": "timeout"}"#, "unknown"),
-                ("fail_if = 'json.applied is undefined'", 502, "<html>", "unknown"),
-                ("fail_if = '\"conflict\" in body'", 500, "a conflict", "fail"),
+                ("fail_if = 'not json.applied'", 200, r#"{"error": "timeout"}"#, "unknown"),
+                ("fail_if = 'json.applied is undefined'", 200, "<html>", "unknown"),
+                ("fail_if = '\"conflict\" in body'", 400, "a conflict", "fail"),
+                ("fail_if = 'json.applied is undefined'", 503, r#"{"error": "timeout"}"#, "unknown"),
+                ("fail_if = 'not json.applied'", 202, r#"{"applied": false}"#, "unknown"),
+                (
+                    "fail_if = 'status == 503 and json.error == \"no leader\"'",
+                    503,
+                    r#"{"error": "no leader"}"#,
+                    "fail",
+                ),
                 ("ok_if = 'true'\nfail_if = 'true'", 200, "", "unknown"),
             ],
         );
@@ -391,6 +403,7 @@ mod tests {
                 (value, 200, r#"{"value": 41}"#, "unknown"),
                 (absent, 200, r#"{"error": "no such key"}"#, "ok nil"),
                 (absent, 200, r#"{"error": "no leader"}"#, "fail"),
+                ("missing_if = 'json.value is undefined'", 429, "{}", "fail"),
                 (absent, 200, r#"{"value": 41}"#, "ok 41"),
             ],
         );
