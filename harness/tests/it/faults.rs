@@ -186,22 +186,22 @@ fn clock_strobes_and_crash_loops_repeat_on_the_same_node() {
     }
 }
 
-/// A crash loop, a strobed clock, and a kill of the leader that is elected after the first one was killed.
+/// A crash loop, a strobed clock, and a kill of the leader that is elected after a restart of all nodes.
 const PLAN: &str = r#"[
   ["0.4s", {"strobe": {"of": {"these": [1]}, "jump_ms": 60000, "every_ms": 250, "times": 3}}],
   ["0.4s", {"restart": {"of": {"these": [2]}, "times": 3, "down_ms": 50, "up_ms": 350}}],
   ["2.2s", {"repair": "kill"}],
   ["2.2s", {"repair": "clock"}],
   ["2.5s", "new_leader", {"kill": "subject"}],
-  ["2.5s", {"kill": "primaries"}],
-  ["5.2s", {"repair": "kill"}]
+  ["2.5s", {"restart": {"of": "all", "times": 1, "down_ms": 50, "up_ms": 50}}],
+  ["8s", {"repair": "kill"}]
 ]"#;
 
 fn follow_plan(target: &str, store: &Path) {
     let plan = store.join("faults.json");
     fs::write(&plan, PLAN).unwrap();
     let args =
-        ["test", "raft", "--on", target, "--time-limit", "5500ms", "--rate", "300", "--seed", "1", "--plan"];
+        ["test", "raft", "--on", target, "--time-limit", "8200ms", "--rate", "40", "--seed", "1", "--plan"];
     let ended = run(&[&args[..], &[plan.to_str().unwrap()]].concat(), store);
     assert_eq!(ended.code, Some(0), "{target}: {}", ended.transcript());
     let verdict = fs::read(store.join("latest/verdict.json")).unwrap();

@@ -6,7 +6,7 @@
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -40,8 +40,9 @@ fn main() -> std::io::Result<()> {
     }
     let (ports, peers) = ours.split_at_checked(3).expect("three ports");
     for peer in peers {
-        let peer = peer.clone();
+        let (peer, again, socket) = (peer.clone(), peer.clone(), UdpSocket::bind(format!("{listen}:0"))?);
         thread::spawn(move || chatter(&peer));
+        thread::spawn(move || send_heartbeats(&socket, &again));
     }
     let open = |port: &String| TcpListener::bind(format!("{listen}:{port}")).expect("a port");
     let [peers, clients, control] = [0, 1, 2].map(|endpoint| open(&ports[endpoint]));
@@ -73,6 +74,14 @@ fn chatter(peer: &str) {
             }
         }
         thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Sends datagrams to a peer all the time. TCP falls silent on a link that has a fault.
+fn send_heartbeats(socket: &UdpSocket, peer: &str) {
+    loop {
+        let _lost = socket.send_to(&[42], peer);
+        thread::sleep(Duration::from_millis(20));
     }
 }
 

@@ -215,13 +215,7 @@ fn a_cut_is_installed_when_messages_were_blocked() {
     assert_eq!(bench.repair(FaultKind::Partition), "no link had a fault");
 
     installed(bench.inject(kill(3)));
-    // Messages that it sent before may still be in transit.
-    std::thread::sleep(Duration::from_millis(100));
-    let unused = bench.inject(cut(vec![link(3, 1)]));
-    assert!(
-        matches!(unused, Injection::Doubtful(why) if why.contains("no traffic")),
-        "a dead node sends nothing"
-    );
+    bench.assert_cut_has_no_effect(link(3, 1));
 }
 
 #[test]

@@ -14,8 +14,10 @@ use tokio::time::{Instant, sleep};
 const REPAIR_TIMEOUT: Duration = Duration::from_millis(500);
 /// The longest time between two readings of the counters.
 const SLOWEST_POLL: Duration = Duration::from_millis(200);
-/// How much longer to observe after the first effect, so that the evidence includes other links.
+/// How much longer to observe after the first effect, so that the evidence includes more messages.
 const SETTLING_TIME: Duration = Duration::from_millis(100);
+/// The same, as long as some links have shown no effect.
+const LONGEST_SETTLING_TIME: Duration = Duration::from_millis(500);
 
 /// Cuts these links, so that they carry nothing.
 pub fn cut(cluster: &Arc<ClusterState>, links: &[Link]) -> PendingResult {
@@ -153,17 +155,22 @@ async fn watch(
     before: &[LinkCounts],
     Expected { effect, lasts }: Expected,
 ) -> Result<Vec<LinkCounts>, String> {
-    let (network, begin, mut settled) = (cluster.hosts.network(), Instant::now(), None);
+    let (network, begin, mut first_effect) = (cluster.hosts.network(), Instant::now(), None);
     let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
     let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {
         let is_over = begin.elapsed() >= least && !has_fault();
         let now = network.counts(links)?;
         let since: Vec<LinkCounts> = now.into_iter().zip(before).map(|(now, before)| now - *before).collect();
-        if settled.is_none() && since.iter().any(|counts| effect(*counts) > 0) {
-            settled = Some(Instant::now() + SETTLING_TIME);
+        if first_effect.is_none() && since.iter().any(|counts| effect(*counts) > 0) {
+            first_effect = Some(Instant::now());
         }
-        if settled.map_or(is_over, |settled| Instant::now() >= settled) {
+        let settling = if since.iter().all(|counts| effect(*counts) > 0) {
+            SETTLING_TIME
+        } else {
+            LONGEST_SETTLING_TIME
+        };
+        if is_over || first_effect.is_some_and(|first| first.elapsed() >= settling) {
             return Ok(since);
         }
         sleep((begin.elapsed() / 20).clamp(Duration::from_millis(10), SLOWEST_POLL)).await;
@@ -181,7 +188,7 @@ mod tests {
         let Injection::Doubtful(why) = result(met) else { panic!("all of them passed") };
         assert!(why.contains("3 packets met the fault"), "{why}");
         let Injection::Doubtful(why) = result(LinkCounts::default()) else { panic!("there were none") };
-        assert!(why.contains("no traffic"), "{why}");
+        assert!(why.contains("sent nothing"), "{why}");
         let Injection::Installed(evidence) = result(LinkCounts { lost: 1, ..met }) else {
             panic!("one was lost")
         };

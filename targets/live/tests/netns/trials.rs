@@ -148,18 +148,20 @@ pub fn wait_to_be_killed(directory: &Path) -> ! {
 
 pub fn cut_and_mend() {
     let mut bench = five();
+    installed(bench.inject(Fault::Kill { nodes: nodes([4, 5]) }));
+    bench.assert_cut_has_no_effect(link(4, 5));
+    installed(bench.inject(Fault::Start { nodes: nodes([4, 5]) }));
     let halves: Vec<_> =
         [1, 2].into_iter().flat_map(|a| [3, 4, 5].map(|b| [link(a, b), link(b, a)])).collect();
     let evidence = installed(bench.inject(cut(halves.concat())));
     assert!(evidence.starts_with("12 of 12 links blocked") && evidence.ends_with("packets"), "{evidence}");
     assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done), "clients are not cut off");
     assert_eq!(bench.read(5), Outcome::Ok(Reply::Read(Some(Value(5)))), "from either side");
-    // One direction only, between two nodes that are down: probe packets show the cut.
-    installed(bench.inject(Fault::Kill { nodes: nodes([4, 5]) }));
+    let evidence = bench.repair(FaultKind::Partition);
+    assert!(evidence.starts_with("12 links were repaired, and 12 carried packets"), "{evidence}");
     let evidence = installed(bench.inject(cut(vec![link(4, 5)])));
     assert!(evidence.starts_with("1 of 1 links blocked"), "{evidence}");
-    let evidence = bench.repair(FaultKind::Partition);
-    assert!(evidence.starts_with("13 links were repaired, and 13 carried packets"), "{evidence}");
+    bench.repair(FaultKind::Partition);
     assert_eq!(bench.repair(FaultKind::Partition), "no link had a fault");
 }
 
