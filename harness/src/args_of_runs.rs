@@ -50,6 +50,7 @@ pub struct CompareArgs {
       a file that `tribunal shrink` wrote, on any machine
 
 The exit code is that of the worst run. Runs that Ctrl-C or SIGTERM prevented count as unknown.")]
+#[command(arg = crate::trust::option())]
 pub struct ReplayArgs {
     /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
     #[arg(value_name = "RUN")]
@@ -83,6 +84,7 @@ own, with a file bug.tribunal that `tribunal replay` accepts on any machine.
 
 Exit codes: 1 if a smaller run was found or the run was minimal, 2 if the anomaly did not occur again."
 )]
+#[command(arg = crate::trust::option())]
 pub struct ShrinkArgs {
     /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
     #[arg(value_name = "RUN")]
@@ -112,6 +114,7 @@ pub struct ShrinkArgs {
 
 Runs with an anomaly are grouped and, in the simulator, shrunk. The exit code is that of the worst run; a sweep
 that Ctrl-C or SIGTERM ended early counts as unknown.")]
+#[command(arg = crate::trust::option().help("With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names, without a question"))]
 pub struct SweepArgs {
     /// Systems under test [default: with --bug, a protocol that can have the bug]
     #[arg(required_unless_present_any = ["suite", "resume", "bug"], value_name = "SYSTEM")]

@@ -60,7 +60,11 @@ pub fn read_logs(path: &Path, bytes: usize) -> Result<Vec<(NodeId, Option<String
         let number =
             name.to_str().and_then(|name| name.strip_prefix('n')).and_then(|number| number.parse().ok());
         if let Some(number) = number {
-            logs.push((NodeId(number), log(&entry.path().join("node.log"), &mut left)?));
+            let text = log(&entry.path().join("node.log"), &mut left)?;
+            // A forbidden line may have been in the part that is missing.
+            let was_cut = text.as_ref().is_some_and(|text| text.contains(live::LOG_GAP));
+            logs.push((NodeId(number), text));
+            logs.extend(was_cut.then_some((NodeId(number), None)));
         }
     }
     logs.sort_by_key(|(node, _)| *node);

@@ -4,8 +4,11 @@
 //! `GITHUB_STEP_SUMMARY`.
 
 use crate::analyze::Analysis;
+use crate::exit::Exit;
 use crate::report;
+use crate::terminal_text;
 use checkers::{Report, Verdict};
+use cluster::HarnessError;
 use std::env;
 use std::fmt::Write as _;
 use std::fs::OpenOptions;
@@ -15,7 +18,7 @@ use std::io::Write as _;
 /// annotation unless the verdict is valid. `reproduce` is the command that repeats the run; `None` leaves it out.
 pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
     if is_here() {
-        report::print(&annotation(name, analysis));
+        report::print_unescaped(&annotation(name, analysis));
         append(&summary(name, analysis, reproduce));
     }
 }
@@ -26,10 +29,25 @@ pub fn publish_groups(groups: impl Iterator<Item = (String, String)>, page: &str
     if is_here() {
         for (name, command) in groups {
             let level = if name.starts_with("unknown") { "warning" } else { "error" };
-            report::print(&line(level, &name, &format!("Reproduce: {command}")));
+            report::print_unescaped(&line(level, &name, &format!("Reproduce: {command}")));
         }
-        append(&format!("```text\n{page}```\n"));
+        append(&code_block(page));
     }
+}
+
+/// Shows an error of the harness in the run `name` in GitHub Actions, if this program runs there.
+pub fn publish_error(name: &str, error: &HarnessError) {
+    if is_here() {
+        let text = error.to_string();
+        report::print_unescaped(&line("error", &format!("error: {name}"), &text));
+        append(&format!("### ⚠️ error: {}\n\n{}\n", plain(name), code_block(&text)));
+    }
+}
+
+/// Prints the error that ended the run `name`, also shows it in GitHub Actions, and returns `exit`.
+pub fn fail(name: &str, error: &HarnessError, exit: Exit) -> Exit {
+    publish_error(name, error);
+    report::fail(error, exit)
 }
 
 fn is_here() -> bool {
@@ -43,7 +61,7 @@ fn append(text: &str) {
             .create(true)
             .append(true)
             .open(&path)
-            .and_then(|mut file| file.write_all(text.as_bytes()));
+            .and_then(|mut file| file.write_all(terminal_text::without_controls(text).as_bytes()));
         if let Err(error) = written {
             report::warn(&format!("cannot write the step summary {}: {error}", path.display()));
         }
@@ -78,7 +96,7 @@ fn text_of(report: &Report) -> String {
 
 /// Escapes the text of a command.
 fn escaped(text: &str) -> String {
-    text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
+    terminal_text::without_controls(text).replace('%', "%25").replace('\n', "%0A")
 }
 
 /// Returns the summary in Markdown.
@@ -94,18 +112,39 @@ fn summary(name: &str, analysis: &Analysis, reproduce: Option<&str>) -> String {
         let _ = writeln!(page, "| {} | {verdict} | {} |", plain(checker), plain(summary));
     }
     for report in worst(analysis).filter(|report| !report.anomalies.is_empty()) {
-        let _ = writeln!(page, "\n```text\n{}\n```", text_of(report).replace("```", "'''"));
+        let _ = write!(page, "\n{}", code_block(&text_of(report)));
     }
     if let Some(command) = reproduce {
-        let _ = writeln!(page, "\nReproduce: `{command}`");
+        let _ = writeln!(page, "\nReproduce: {}", code_span(command));
     }
     page.push('\n');
     page
 }
 
-/// Escapes text for a cell of a table.
+/// Returns text as a block of code, between more backticks than it has in a row.
+fn code_block(text: &str) -> String {
+    let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}text\n{}\n{fence}\n", text.trim_end_matches('\n'))
+}
+
+/// Returns text as code within a line, or as a block if it could end that.
+fn code_span(text: &str) -> String {
+    if text.contains(['\n', '`']) { format!("\n\n{}", code_block(text)) } else { format!("`{text}`") }
+}
+
+/// Escapes text for a heading or a cell of a table.
 fn plain(text: &str) -> String {
-    text.replace('|', "\\|").replace(['\n', '\r'], " ").replace('<', "&lt;")
+    let mut safe = String::new();
+    for letter in text.chars() {
+        match letter {
+            '\n' | '\r' => safe.push(' '),
+            '<' => safe.push_str("&lt;"),
+            '\\' | '|' | '`' | '*' | '_' | '[' | '~' | '&' | '$' => safe.extend(['\\', letter]),
+            _ => safe.push(letter),
+        }
+    }
+    safe
 }
 
 #[cfg(test)]
@@ -143,5 +182,13 @@ mod tests {
         {
             assert!(page.contains(part), "{part}: {page}");
         }
+    }
+
+    #[test]
+    fn text_cannot_leave_its_code_or_cell() {
+        assert_eq!(code_span("a`b``"), "\n\n```text\na`b``\n```\n");
+        assert_eq!(code_span("a\n\n# b"), "\n\n```text\na\n\n# b\n```\n");
+        assert_eq!(code_block("````\n"), "`````text\n````\n`````\n");
+        assert_eq!(plain("![a](b) `c` \\|"), "!\\[a](b) \\`c\\` \\\\\\|");
     }
 }

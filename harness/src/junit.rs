@@ -3,7 +3,11 @@
 use crate::analyze::Analysis;
 use crate::markup::escaped;
 use checkers::{Report, Verdict};
+use cluster::HarnessError;
 use std::fmt::Write;
+
+/// The last line of a document.
+const END: &str = "</testsuites>\n";
 
 /// Returns the JUnit document (XML) for the results of some histories, each with its name.
 pub fn document(results: &[(String, &Analysis)]) -> String {
@@ -24,8 +28,20 @@ pub fn document(results: &[(String, &Analysis)]) -> String {
         analysis.reports.iter().for_each(|report| push_case(&mut page, name, report));
         page.push_str("  </testsuite>\n");
     }
-    page.push_str("</testsuites>\n");
-    page
+    page + END
+}
+
+/// Returns the document for a run in which the harness failed: a test case for the error, after those of the checkers.
+pub fn with_error(name: &str, analysis: Option<&Analysis>, error: &HarnessError) -> String {
+    let checked = document(analysis.map(|analysis| (name.to_owned(), analysis)).as_slice());
+    let (name, text) = (escaped(name), escaped(&error.to_string()));
+    format!(
+        "{}  <testsuite name=\"{name}\" tests=\"1\" failures=\"0\" errors=\"1\">\n    \
+         <testcase classname=\"{name}\" name=\"harness\">\n      <error message=\"{}\">{text}</error>\n    \
+         </testcase>\n  </testsuite>\n{END}",
+        checked.trim_end_matches(END),
+        text.lines().next().unwrap_or_default(),
+    )
 }
 
 /// Adds a checker. A checker that could not decide is an error, so that it never counts as passed.

@@ -38,6 +38,7 @@ pub mod operations;
 mod original_names;
 mod page;
 mod passwords;
+mod portable;
 mod progress;
 mod read_ahead;
 mod read_history;
@@ -62,21 +63,24 @@ mod sweep;
 mod system_check;
 pub mod tally;
 pub mod target;
+mod terminal_text;
 mod test;
 pub mod trial;
+mod trust;
 mod typed_args;
 mod vm;
 mod warden;
 
 use args::{Args, Command};
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use exit::Exit;
 use std::process::ExitCode;
 
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
-    let args = match Args::try_parse_from(typed_args::normalized(std::env::args_os())) {
-        Ok(args) => args,
+    let parsed = Args::command().try_get_matches_from(typed_args::normalized(std::env::args_os()));
+    let (args, matches) = match parsed.and_then(|matches| Ok((Args::from_arg_matches(&matches)?, matches))) {
+        Ok(parsed) => parsed,
         Err(error) => {
             let usage = error.use_stderr();
             let _ = error.print();
@@ -92,14 +96,14 @@ pub fn main() -> ExitCode {
         Command::List(options) => list::list(&options).into(),
         Command::Init(options) => definitions::init(&options).into(),
         Command::Show(options) => definitions::show(&options).into(),
-        Command::Doctor(options) => doctor::doctor(&options).into(),
+        Command::Doctor(options) => warden::watching(|| doctor::doctor(&options)).into(),
         Command::Runs(options) => runs::runs(&options).into(),
-        Command::Sweep(options) => sweep::sweep(&options).into(),
+        Command::Sweep(options) => sweep::sweep(&options, trust::is_given(&matches)).into(),
         Command::Merge(options) => sweep::merge(&options).into(),
         Command::Compare(options) => compare::compare(&options).into(),
         Command::Serve(options) => serve::serve(&options).into(),
-        Command::Replay(options) => replay::replay(&options).into(),
-        Command::Shrink(options) => shrink::shrink(&options).into(),
+        Command::Replay(options) => replay::replay(&options, trust::is_given(&matches)).into(),
+        Command::Shrink(options) => shrink::shrink(&options, trust::is_given(&matches)).into(),
         Command::Clean(options) => clean::clean(&options).into(),
         Command::Generate { directory } => generate::generate(&directory).into(),
         Command::Agent(options) => agent::run(&options),

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The largest number of lines of one node, and the largest number of bytes of a line.
 const MAX_LINES: usize = 2_000;
@@ -38,7 +38,11 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
     for entry in fs::read_dir(run.join("nodes")).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let Some(Ok(node)) = name.to_str().map(str::parse) else { continue };
-        let Ok(file) = File::open(entry.path().join("node.log")) else { continue };
+        // In a downloaded run, a link could put any file of this machine into the page.
+        let is_inside =
+            |log: &PathBuf| run.canonicalize().is_ok_and(|run| log.starts_with(run)) && log.is_file();
+        let log = entry.path().join("node.log").canonicalize().ok().filter(is_inside);
+        let Some(Ok(file)) = log.map(File::open) else { continue };
         lines.extend(read_log(BufReader::new(file), node, epoch_ns, period, &timestamps));
     }
     lines.sort_by_key(|line| (line.time, line.node));

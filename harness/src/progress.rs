@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// Shows this text as the progress line, if standard error is a terminal. An empty text removes the line.
 pub fn show(line: &str) {
     if stderr().is_terminal() {
-        let _ = write!(stderr(), "\r\x1b[K{line}");
+        let _ = write!(stderr(), "\r\x1b[K{}", crate::terminal_text::without_controls(line));
         let _ = stderr().flush();
     }
 }

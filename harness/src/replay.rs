@@ -3,6 +3,7 @@
 use crate::args::{ReplayArgs, Target, TestArgs};
 use crate::branch;
 use crate::exit::Exit;
+use crate::github;
 use crate::history_file::HistoryFile;
 use crate::operations::Operations;
 use crate::recorded_run::RecordedRun;
@@ -20,10 +21,10 @@ use std::io::Write;
 use std::time::Duration;
 use tempfile::NamedTempFile;
 
-/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition.
-pub fn replay(args: &ReplayArgs) -> Exit {
+/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is `--trust`.
+pub fn replay(args: &ReplayArgs, trusted: bool) -> Exit {
     report::start_logging();
-    let run = match RecordedRun::open(&args.run).and_then(|run| refuse_without_effect(args, run)) {
+    let run = match RecordedRun::open(&args.run, trusted).and_then(|run| refuse_without_effect(args, run)) {
         Ok(run) => run,
         Err(error) => return report::fail(&error, Exit::Usage),
     };
@@ -35,7 +36,7 @@ pub fn replay(args: &ReplayArgs) -> Exit {
         (None, _, 1) => once(args, &run),
         (None, ..) => several(args, &run),
     };
-    repeated.unwrap_or_else(|error| report::fail(&error, signals::exit_after_error()))
+    repeated.unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
 }
 
 fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<RecordedRun, HarnessError> {

@@ -9,6 +9,7 @@ use crate::history_file::HistoryFile;
 use crate::reproduce;
 use crate::results;
 use crate::run_directory::TestFile;
+use crate::terminal_text;
 use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use history::formats::Format;
@@ -31,7 +32,8 @@ const WIDTH: usize = 100;
 /// disks, are left out, because it reports every disk that is removed under its node, which is a fault that we inject.
 pub fn start_logging() {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,fuser=off"));
-    let _ = tracing_subscriber::fmt().with_env_filter(filter).with_writer(stderr).try_init();
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
+    let _ = lines.with_writer(|| terminal_text::EscapedStderr).try_init();
 }
 
 /// Prints text to standard output. If that fails, the error is printed, but does not affect the exit code.
@@ -42,6 +44,11 @@ pub fn print(text: &str) {
 /// Prints a result to standard output. Returns `Exit::Harness` if that fails, otherwise `Exit::Valid`, whatever the
 /// result is. A closed pipe is not an error.
 pub fn print_result(text: &str) -> Exit {
+    print_unescaped(&terminal_text::escaped(text, stdout().is_terminal()))
+}
+
+/// Like [`print_result`], for a text that is meant as a command to a CI system.
+pub fn print_unescaped(text: &str) -> Exit {
     match stdout().write_all(text.as_bytes()).and_then(|()| stdout().flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             fail(&HarnessError::new("write the result to standard output", error), Exit::Harness)
@@ -52,18 +59,18 @@ pub fn print_result(text: &str) -> Exit {
 
 /// Prints an error to standard error, and returns `exit`.
 pub fn fail(error: &HarnessError, exit: Exit) -> Exit {
-    let _ = writeln!(stderr(), "tribunal: {error}");
+    warn(&error.to_string());
     exit
 }
 
 /// Prints a warning to standard error. It does not affect the verdict.
 pub fn warn(text: &str) {
-    let _ = writeln!(stderr(), "tribunal: {text}");
+    continue_warning(&format!("tribunal: {text}"));
 }
 
 /// Prints another line of the previous warning, which does not begin with `tribunal: `.
 pub fn continue_warning(text: &str) {
-    let _ = writeln!(stderr(), "{text}");
+    let _ = writeln!(stderr(), "{}", terminal_text::escaped(text, false));
 }
 
 /// Prints the configuration of a run before it starts. `auto_reason` is why `--on auto` chose local processes instead of

@@ -30,6 +30,16 @@ pub fn write(
     verdict.and(junit).and(write_page(run, test, analysis, history))
 }
 
+/// Writes `junit.xml` with an error of the harness, and the results of the checkers if there are any. Without it, a CI system
+/// would show no test at all, or only passed ones. Does nothing if the run never began.
+pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &HarnessError) {
+    if let Ok(Some(test)) = run.read_test_file() {
+        // The caller reports the first error.
+        let _second =
+            run.write("junit.xml", junit::with_error(&suite_name(&test), analysis, error).as_bytes());
+    }
+}
+
 /// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given. GitLab ignores all but
 /// the first test case of a name. A random seed would change the names with each pipeline.
 fn suite_name(test: &TestFile) -> String {

@@ -105,6 +105,9 @@ pub struct TestFile {
     /// The virtual machine in which the run took place, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm: Option<vm::Identity>,
+    /// Shows that the run was recorded in its directory, and not copied there; `None` in runs of older versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal: Option<String>,
 }
 
 impl TestFile {
@@ -139,13 +142,16 @@ pub struct RunDirectory {
 }
 
 /// The directories that were created for a run, the innermost first. Those that are empty when this is dropped are
-/// removed, because the run never began.
+/// removed, because the run never began. Until then the run directory is locked, which shows that its test is in progress.
 #[derive(Debug)]
-pub struct NewDirectories(Vec<PathBuf>);
+pub struct NewDirectories {
+    paths: Vec<PathBuf>,
+    lock: Option<File>,
+}
 
 impl Drop for NewDirectories {
     fn drop(&mut self) {
-        for directory in &self.0 {
+        for directory in &self.paths {
             // Only an empty directory can be removed this way.
             let _in_use = fs::remove_dir(directory);
         }
@@ -169,10 +175,12 @@ impl RunDirectory {
         };
         let group = root.join(name);
         let missing = group.ancestors().take_while(|directory| !directory.exists());
-        let mut created = NewDirectories(missing.map(Path::to_owned).collect());
+        let mut created = NewDirectories { paths: missing.map(Path::to_owned).collect(), lock: None };
         fs::create_dir_all(&group).map_err(failed)?;
         let path = create_numbered(&group, started).map_err(failed)?;
-        created.0.insert(0, path.clone());
+        created.paths.insert(0, path.clone());
+        // Not every file system has locks.
+        created.lock = File::open(&path).ok().filter(|directory| directory.lock_shared().is_ok());
         Ok((RunDirectory { path }, created))
     }
 
@@ -223,9 +231,17 @@ impl RunDirectory {
     /// If it cannot be written.
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), HarnessError> {
         let (path, temporary) = (self.path.join(name), self.path.join(format!(".{name}.new")));
+        // In a downloaded run it may be a link to another file.
+        let _missing = fs::remove_file(&temporary);
         fs::write(&temporary, bytes)
             .and_then(|()| fs::rename(&temporary, &path))
             .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
+    }
+
+    /// Returns whether the test of this run has certainly ended before its first event.
+    pub fn has_ended_without_events(&self) -> bool {
+        let is_empty = fs::metadata(self.history_path()).is_ok_and(|history| history.len() == 0);
+        is_empty && File::open(&self.path).is_ok_and(|directory| directory.try_lock().is_ok())
     }
 
     /// Returns the path of the run's history, `history.jsonl`.

@@ -152,7 +152,7 @@ impl ListedRun {
     /// If the run may still be in progress (it has no verdict and is less than a day old), or a file cannot be deleted.
     pub fn delete(&self) -> Result<(), HarnessError> {
         let doing = || format!("delete {}", self.run_directory.path.display());
-        if self.verdict.is_none() && self.age < UNFINISHED {
+        if self.verdict.is_none() && self.age < UNFINISHED && !self.run_directory.has_ended_without_events() {
             let why = "it has no verdict yet and may still be running";
             let advice = "If it was killed, `tribunal check` gives it a verdict.";
             return Err(HarnessError::new(doing(), why).advise(advice));

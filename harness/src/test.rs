@@ -24,9 +24,9 @@ use crate::swarm;
 use crate::tally::Tally;
 use crate::target::{self, Deployment};
 use crate::vm::{self, VirtualMachine};
-use crate::warden;
+use crate::warden::IdleWarden;
 use checkers::Verdict;
-use cluster::{Cluster, HarnessError};
+use cluster::{Abilities, Cluster, HarnessError};
 use history::{FaultKind, History, Rng, Time};
 use live::warden::Warden;
 use protocols::Bug;
@@ -48,7 +48,7 @@ pub const DEFINITION_FILE: &str = "system.toml";
 pub fn test(args: TestArgs) -> Exit {
     report::start_logging();
     let resolved = target::resolve(args.on);
-    let quiet = args.quiet;
+    let (quiet, system) = (args.quiet, args.system.clone());
     let test = match resolved.and_then(|(on, why)| {
         let (args, warnings) = target::without_ignored_options(TestArgs { on, ..args });
         warnings.iter().for_each(|warning| report::warn(warning));
@@ -56,11 +56,11 @@ pub fn test(args: TestArgs) -> Exit {
         Test::new(args, why)
     }) {
         Ok(test) => test,
-        Err(error) => return report::fail(&error, Exit::Usage),
+        Err(error) => return github::fail(&system, &error, Exit::Usage),
     };
     let test = if quiet { test } else { test.announced() };
     let exit = test.run().and_then(|result| result.publish(quiet));
-    exit.unwrap_or_else(|error| report::fail(&error, signals::exit_after_error()))
+    exit.unwrap_or_else(|error| github::fail(&system, &error, signals::exit_after_error()))
 }
 
 /// Runs `tribunal record`, the command that runs a test inside a virtual machine. The host checks the history, so the
@@ -104,6 +104,8 @@ pub struct Test {
     /// Cleans up if this process is killed. Declared after the cluster, so that after a panic the cluster is dropped
     /// first.
     warden: Option<Warden>,
+    /// The warden until the test runs.
+    idle_warden: IdleWarden,
     run_directory: RunDirectory,
     /// Removes the run directory if the test never runs.
     _created: NewDirectories,
@@ -160,8 +162,7 @@ impl Test {
         let args = TestArgs { engine: target::with_compose_containers(args.engine)?, ..args };
         let args = setup::with_number_of_nodes(args, &system)?;
         let started = jiff::Zoned::now();
-        let seed =
-            args.seed.unwrap_or_else(|| Rng::new(started.timestamp().as_nanosecond() as u64).bits() >> 32);
+        let seed = args.seed.unwrap_or_else(|| seed_from(&started));
         let (args, rng) = (swarm::draw(args, &system, seed), Rng::new(seed));
         let nodes = faults::number_of_nodes(&args, &rng);
         setup::check_numbers(&args, nodes)?;
@@ -177,6 +178,7 @@ impl Test {
         let started = started.strftime("%Y%m%dT%H%M%S%.3f").to_string();
         let (run_directory, created) =
             RunDirectory::create(&args.store, &format!("{}-{}", system.name(), workload.name), &started)?;
+        let idle_warden = IdleWarden::before_probes(&args, &run_directory.path);
         let deployment = Deployment {
             target: args.on,
             system: system.clone(),
@@ -195,8 +197,7 @@ impl Test {
             home: run_directory.path.clone(),
         };
         let cluster = deployment.prepare()?;
-        let abilities = cluster.abilities();
-        let abilities = if args.on == Target::Vm { vm::abilities(abilities) } else { abilities };
+        let abilities = abilities(cluster.as_ref(), args.on);
         let faults = PlannedFaults::new(&args, nodes, &abilities, &rng)?;
         setup::check_calls(&workload, &system, &abilities)?;
         Ok(Test {
@@ -211,6 +212,7 @@ impl Test {
             level,
             cluster,
             warden: None,
+            idle_warden,
             run_directory,
             _created: created,
             started,
@@ -299,6 +301,10 @@ impl Test {
     /// # Errors
     /// If the harness failed before there was anything to check, for example because the cluster did not start.
     pub fn run(mut self) -> Result<TestResult, HarnessError> {
+        self.record_and_check().inspect_err(|error| results::write_error(&self.run_directory, None, error))
+    }
+
+    fn record_and_check(&mut self) -> Result<TestResult, HarnessError> {
         let machine = if self.args.on == Target::Vm { Some(self.machine()?) } else { None };
         let UncheckedRun { file, end, stopped } = self.record(machine.as_ref())?;
         let is_empty = fs::metadata(self.run_directory.history_path()).is_ok_and(|file| file.len() == 0);
@@ -398,7 +404,7 @@ impl Test {
         };
         let lossy = faults::needs_lossy_disks(&self.args);
         let presses = self.faults.kinds.contains(&FaultKind::Pressure);
-        self.warden = warden::start_if_needed(&self.args, lossy, presses, &self.run_directory.path)?;
+        self.warden = self.idle_warden.activate(&self.args, lossy, presses, &self.run_directory.path)?;
         let end = match machine {
             Some(machine) => self.run_machine(machine, &stop),
             None => self.run_workload(config, sink, &stop),
@@ -586,12 +592,11 @@ impl TestResult {
         };
         let deleted =
             if valid && !self.keep_data { results::delete_node_data(&self.run_directory) } else { Ok(()) };
-        observed.and(deleted).and(results::write(
-            &self.run_directory,
-            &self.file,
-            &self.analysis,
-            &self.history,
-        ))
+        let written = results::write(&self.run_directory, &self.file, &self.analysis, &self.history);
+        if let Some(error) = &self.failure {
+            results::write_error(&self.run_directory, Some(&self.analysis), error);
+        }
+        observed.and(deleted).and(written)
     }
 
     /// Writes and prints the results. With `quiet`, prints nothing if the verdict is valid. Returns the exit code of
@@ -611,6 +616,7 @@ impl TestResult {
         }
         let reproduce = format!("tribunal {}", reproduce::quote_for_shell(&self.file.reproduce));
         github::publish(&self.file.title(), &self.analysis, Some(&reproduce));
+        self.failure.iter().for_each(|error| github::publish_error(&self.file.title(), error));
         if let Some(remark) = &self.remark {
             report::warn(remark);
         }
@@ -620,6 +626,16 @@ impl TestResult {
             verdict => verdict.into(),
         })
     }
+}
+
+/// Returns the seed of a test that starts at this time and has no `--seed`.
+fn seed_from(time: &jiff::Zoned) -> u64 {
+    Rng::new(time.timestamp().as_nanosecond() as u64).bits() >> 32
+}
+
+/// Returns the operations and faults that a cluster supports on its target.
+fn abilities(cluster: &dyn Cluster, on: Target) -> Abilities {
+    if on == Target::Vm { vm::abilities(cluster.abilities()) } else { cluster.abilities() }
 }
 
 /// Returns whether this runs in a CI pipeline. CI systems set `CI`; users disable it with `CI=false`.

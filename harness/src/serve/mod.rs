@@ -2,7 +2,7 @@
 //!
 //! Pages are meant for this machine's user. A page of another site must not read them, even if its name points to this
 //! address (DNS rebinding), so requests must name an address or localhost as host, and their own site as origin. Runs are
-//! looked up in the list of the store, so that no path leads out of it.
+//! looked up in the list of the store, so that no path leads out of it. Nor may a link: stores are downloaded from others.
 
 mod pages;
 
@@ -28,7 +28,7 @@ use std::convert::Infallible;
 use std::fs;
 use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -40,6 +40,8 @@ const MAX_FORM: usize = 64 << 10;
 const LIVE_BUDGET: Duration = Duration::from_secs(5);
 /// The pause after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
+/// How far below a run directory its pages read: `nodes/n1/node.log`.
+const LOG_DEPTH: usize = 3;
 /// The files of a run that can be read.
 const FILES: [&str; 8] = [
     "test.json",
@@ -142,11 +144,11 @@ fn page(args: &ServeArgs, path: &str, query: &str) -> PageResponse {
         ["compare"] => compare(args, query),
         ["run", place @ .., file] if FILES.contains(file) => {
             let run = find(args, &place.join("/"));
-            run.map(|run| run.map_or_else(missing, |run| run_file(&run, file)))
+            run.map(|run| run.map_or_else(missing, |run| run_file(args, &run, file)))
         }
         ["run", place @ ..] => {
             let run = find(args, &place.join("/"));
-            run.map(|run| run.map_or_else(missing, |run| run_page(&run)))
+            run.map(|run| run.map_or_else(missing, |run| run_page(args, &run)))
         }
         _ => Ok(missing()),
     };
@@ -172,6 +174,9 @@ fn compare(args: &ServeArgs, query: &str) -> Result<PageResponse, HarnessError> 
     let chosen = form_urlencoded::parse(query.as_bytes()).filter(|(field, _)| field == "run").take(2);
     let runs = chosen.map(|(_, place)| find(args, &place)).collect::<Result<Vec<_>, _>>()?;
     let runs: Vec<ListedRun> = runs.into_iter().flatten().collect();
+    if let Some(file) = runs.iter().find_map(|run| outside(args, &run.run_directory.path, LOG_DEPTH)) {
+        return Ok(refused(&file));
+    }
     Ok(html(pages::comparison(&runs, args)))
 }
 
@@ -190,17 +195,28 @@ fn find_sweep(args: &ServeArgs, name: &str) -> Result<Option<PathBuf>, HarnessEr
 }
 
 /// Returns a file of a run as text.
-fn run_file(run: &ListedRun, name: &str) -> PageResponse {
-    match fs::read(run.run_directory.path.join(name)) {
+fn run_file(args: &ServeArgs, run: &ListedRun, name: &str) -> PageResponse {
+    let path = run.run_directory.path.join(name);
+    if let Some(file) = outside(args, &path, 0) {
+        return refused(&file);
+    }
+    match fs::read(path) {
         Ok(bytes) => respond(StatusCode::OK, "text/plain; charset=utf-8", bytes),
         Err(_) => missing(),
     }
 }
 
 /// Returns the report of a run; of a run in progress, a new one that is loaded again every few seconds.
-fn run_page(run: &ListedRun) -> PageResponse {
-    if let (Some(_), Ok(bytes)) = (run.verdict, fs::read(run.run_directory.path.join(results::PAGE))) {
+fn run_page(args: &ServeArgs, run: &ListedRun) -> PageResponse {
+    let stored = run.run_directory.path.join(results::PAGE);
+    if run.verdict.is_some()
+        && outside(args, &stored, 0).is_none()
+        && let Ok(bytes) = fs::read(stored)
+    {
         return respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
+    }
+    if let Some(file) = outside(args, &run.run_directory.path, LOG_DEPTH) {
+        return refused(&file);
     }
     let spec = CheckSpec::of(&run.test);
     let checked = analyze::analyze_with_history(
@@ -218,6 +234,26 @@ fn run_page(run: &ListedRun) -> PageResponse {
         Err(why) => text(StatusCode::OK, &format!("There is nothing to show yet: {why}")),
     };
     if run.verdict.is_none() { reloaded(response) } else { response }
+}
+
+/// Returns `path`, or a path up to `depth` levels below it, that leads out of the store or is no plain file, such as a pipe.
+fn outside(args: &ServeArgs, path: &Path, depth: usize) -> Option<PathBuf> {
+    let real = path.canonicalize().ok()?;
+    let is_inside = args.store.canonicalize().is_ok_and(|store| real.starts_with(store));
+    if !is_inside || real.metadata().is_ok_and(|file| !file.is_file() && !file.is_dir()) {
+        return Some(path.to_owned());
+    }
+    let below = depth.checked_sub(1)?;
+    // A node may keep sockets beside its log, and its disk may not answer.
+    let is_read = |entry: &fs::DirEntry| below > 0 || entry.file_name() == "node.log";
+    fs::read_dir(path).ok()?.flatten().filter(is_read).find_map(|entry| outside(args, &entry.path(), below))
+}
+
+fn refused(file: &Path) -> PageResponse {
+    text(
+        StatusCode::FORBIDDEN,
+        &format!("{} is not shown: it is no plain file within the store", file.display()),
+    )
 }
 
 /// Lets the browser load a page again every few seconds.

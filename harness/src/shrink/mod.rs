@@ -13,10 +13,12 @@ mod minimize;
 use crate::args::{ShrinkArgs, Target, TestArgs};
 use crate::exit::Exit;
 use crate::operations::Operations;
+use crate::portable::{self, Portable};
 use crate::progress;
-use crate::recorded_run::{self, RecordedRun};
+use crate::recorded_run::RecordedRun;
 use crate::replay::{read_recorded_history, without_generator};
 use crate::report;
+use crate::run_directory::RunDirectory;
 use crate::signals;
 use crate::target;
 use crate::test::{Test, TestResult};
@@ -55,12 +57,13 @@ const OPERATIONS_PER_CANDIDATE: usize = 1_500;
 const MAX_PAUSES: usize = 80;
 
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns `Exit::Invalid`
-/// for such a run, and `Exit::Unknown` if the anomaly did not occur again.
-pub fn shrink(args: &ShrinkArgs) -> Exit {
+/// for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is `--trust`.
+pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
     report::start_logging();
-    let search = RecordedRun::open(&args.run).and_then(|run| Search::new(args, &run));
+    let search = RecordedRun::open(&args.run, trusted).and_then(|run| Ok((Search::new(args, &run)?, run)));
     match search {
-        Ok(search) => search.run(args).unwrap_or_else(|error| report::fail(&error, Exit::Harness)),
+        // The files of an unpacked run are needed until the end.
+        Ok((search, _run)) => search.run(args).unwrap_or_else(|error| report::fail(&error, Exit::Harness)),
         Err(error) => report::fail(&error, Exit::Usage),
     }
 }
@@ -412,14 +415,34 @@ impl Search {
         };
         let run_directory = result.run_directory.clone();
         let exit = result.publish(false)?;
-        match recorded_run::pack(&run_directory) {
-            Ok(Some(file)) => {
-                report::print(&format!("portable:   {} (tribunal replay FILE)\n", file.display()));
-            }
-            Ok(None) => {}
-            Err(error) => return Ok(exit.combine(report::fail(&error, Exit::Harness))),
+        Ok(match self.pack(&run_directory) {
+            Ok(()) => exit,
+            Err(error) => exit.combine(report::fail(&error, Exit::Harness)),
+        })
+    }
+
+    /// Writes a run into one file, or prints why that would be of no use.
+    fn pack(&self, run: &RunDirectory) -> Result<(), HarnessError> {
+        if let Some(why) = portable::obstacle(&self.base) {
+            report::warn(&format!(
+                "no {} was written: {why}; share the run directory instead",
+                portable::FILE
+            ));
+            return Ok(());
         }
-        Ok(exit)
+        let packed = Portable::of(run, &self.base)?;
+        run.write_json(portable::FILE, &packed)?;
+        report::print(&format!(
+            "portable:   {} (tribunal replay FILE)\n",
+            run.path.join(portable::FILE).display()
+        ));
+        let own = packed.files_of_user().join(", ");
+        if !own.is_empty() {
+            report::print(&format!(
+                "            (contains {own}; other programs of the system must be installed)\n"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -440,7 +463,7 @@ mod tests {
         let recorded = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1/invalid");
         let words = ["tribunal", "shrink", recorded.to_str().unwrap(), "--store", store.to_str().unwrap()];
         let Command::Shrink(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
-        let run = RecordedRun::open(&args.run).unwrap();
+        let run = RecordedRun::open(&args.run, false).unwrap();
         let search = Search::new(&args, &run).unwrap();
         (args, search)
     }

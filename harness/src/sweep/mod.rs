@@ -20,6 +20,7 @@ use crate::run_directory::create_numbered;
 use crate::runs;
 use crate::signals;
 use crate::test::{Test, TestResult};
+use crate::trust;
 use checkers::Verdict;
 use clap::Parser;
 use cluster::HarnessError;
@@ -38,14 +39,17 @@ use std::time::Instant;
 
 /// The name of the file with the plan of a sweep.
 const PLAN: &str = "sweep.json";
+/// The name of the file that shows that the sweep was created in its directory.
+const SEAL: &str = "seal";
 /// The largest number of groups whose first run is shrunk.
 const MAX_SHRUNK: usize = 12;
 
 /// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last one, at best
-/// `Exit::Unknown`.
-pub fn sweep(args: &SweepArgs) -> Exit {
+/// `Exit::Unknown`. `trusted` is `--trust`.
+pub fn sweep(args: &SweepArgs, trusted: bool) -> Exit {
     report::start_logging();
-    match prepare(args) {
+    let confirmed = args.resume.as_ref().map_or(Ok(()), |directory| confirm(directory, trusted));
+    match confirmed.and_then(|()| prepare(args)) {
         Ok(sweep) => sweep.run(args).unwrap_or_else(|error| report::fail(&error, Exit::Harness)),
         Err(error) => report::fail(&error, Exit::Usage),
     }
@@ -132,6 +136,17 @@ fn read_plan(sweep: &Path) -> Result<SweepPlan, HarnessError> {
     serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))
 }
 
+/// Gets the user's consent to the programs that a sweep names, unless it was created in its directory.
+fn confirm(sweep: &Path, trusted: bool) -> Result<(), HarnessError> {
+    let plan = read_plan(sweep)?;
+    let read = |name| fs::read_to_string(sweep.join(name)).unwrap_or_default();
+    if read(SEAL) == trust::seal(sweep, &read(PLAN)) {
+        return Ok(());
+    }
+    let doing = format!("continue the sweep in {}", sweep.display());
+    trust::confirm(&doing, &plan.combinations()?, sweep, trusted)
+}
+
 /// A sweep whose tests may have run in part.
 struct Sweep {
     directory: PathBuf,
@@ -180,7 +195,9 @@ fn create(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, Harn
         |error: std::io::Error| HarnessError::new(format!("create a sweep in {}", store.display()), error);
     fs::create_dir_all(store).map_err(failed)?;
     let directory = create_numbered(store, &name).map_err(failed)?;
-    let text = serde_json::to_vec_pretty(&plan.without_passwords()).map_err(|error| failed(error.into()))?;
+    let text =
+        serde_json::to_string_pretty(&plan.without_passwords()).map_err(|error| failed(error.into()))?;
+    fs::write(directory.join(SEAL), trust::seal(&directory, &text)).map_err(failed)?;
     fs::write(directory.join(PLAN), text).map_err(failed)?;
     Ok(directory)
 }

@@ -59,6 +59,9 @@ impl ResultsFile {
     pub fn open(sweep: &Path) -> Result<ResultsFile, HarnessError> {
         let path = sweep.join(FILE);
         let failed = |error: std::io::Error| HarnessError::new(format!("write {}", path.display()), error);
+        if path.is_symlink() {
+            return Err(failed(std::io::Error::other("it is a link; replace it by a copy")));
+        }
         let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(failed)?;
         // Other errors mean that the file system has no locks.
         if let Err(TryLockError::WouldBlock) = file.try_lock() {

@@ -6,8 +6,10 @@ use crate::operations;
 use crate::passwords;
 use crate::reproduce;
 use crate::run_directory::{Host, TestFile};
+use crate::trust;
 use std::path::PathBuf;
 use std::time::Duration;
+use systems::SystemSpec;
 
 impl Test {
     /// Returns the arguments with every randomly chosen value filled in.
@@ -34,10 +36,14 @@ impl Test {
     /// Returns the configuration of the run, as in `test.json`.
     pub fn test_file(&self) -> TestFile {
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let reproduce = passwords::hide(&reproduce::command(&self.reproducible_args()));
+        let definition =
+            if let SystemSpec::Defined(defined) = &self.system { &defined.source[..] } else { "" };
         TestFile {
+            seal: Some(trust::seal_of_run(&self.run_directory.path, &reproduce, definition)),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
-            reproduce: passwords::hide(&reproduce::command(&self.reproducible_args())),
+            reproduce,
             started: self.started.clone(),
             system: self.system.name().to_owned(),
             target: self.args.on.name(),

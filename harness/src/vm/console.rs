@@ -1,6 +1,7 @@
 //! The console of a virtual machine: QEMU writes it to a file, and users see a part of it. A line of input interrupts the test.
 
-use super::qemu::escaped;
+use super::qemu::{escaped, messages};
+use super::watchdog::Watchdog;
 use crate::progress;
 use crate::report;
 use cluster::HarnessError;
@@ -19,6 +20,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often an interrupt is sent again. Input is lost if it arrives while QEMU loads the machine.
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
+/// The advice if a machine fails for an unknown reason.
+pub const TRY_OTHERS: &str = "Try another kernel (--kernel FILE) or version of QEMU: see docs/guides/vm.md.";
 /// How messages of this program begin.
 const MESSAGE: &str = "tribunal: ";
 
@@ -69,7 +72,7 @@ impl ConsoleInput {
 /// interrupted through `input`.
 ///
 /// # Errors
-/// If the console cannot be used, or `stop` becomes true and there is no `input`.
+/// If the console cannot be used, the machine hangs, or `stop` becomes true and there is no `input`.
 pub fn follow(
     qemu: &mut Child,
     (console, mut input): (&Path, Option<ConsoleInput>),
@@ -80,6 +83,7 @@ pub fn follow(
     let failed = |error: io::Error| HarnessError::new("use the console of the virtual machine", error);
     let mut file = File::open(console).map_err(failed)?;
     let mut screen = ConsoleFilter { silent, line: Vec::new(), in_message: false };
+    let mut watchdog = Watchdog::new(console);
     loop {
         // Checked before reading, so that the last output is read.
         let ended = is_done() || qemu.try_wait().map_err(failed)?.is_some();
@@ -98,6 +102,11 @@ pub fn follow(
             input.interrupt_test().map_err(failed)?;
         }
         sleep(POLL_INTERVAL);
+        watchdog.waited(POLL_INTERVAL).map_err(|error| {
+            progress::show("");
+            let why = format!("{error}; QEMU: {}", messages(console));
+            HarnessError::new("run the virtual machine", why).advise(TRY_OTHERS)
+        })?;
     }
 }
 

@@ -38,6 +38,8 @@ pub const STORE: &str = "/tribunal/store";
 pub const STOP_TIME: &str = "/tribunal/stop-time";
 /// The port that receives the run directory: the first of the first virtio console.
 pub const RESULTS: &str = "/dev/vport0p1";
+/// The directory of the driver of the ports, if it is loaded.
+const PORT_DRIVER: &str = "/sys/bus/virtio/drivers/virtio_console";
 /// Links in `/dev` that programs expect, with their targets. The kernel creates only devices there.
 const DEVICE_LINKS: [(&str, &str); 4] = [
     ("/dev/fd", "/proc/self/fd"),
@@ -130,6 +132,7 @@ fn run_test() -> Result<(), HarnessError> {
     Links::here()
         .and_then(|mut links| links.up("lo"))
         .map_err(|error| HarnessError::new("set up the loopback device", error))?;
+    let port = release_port()?;
     let task = receive_task().map_err(|error| HarnessError::new("receive the test from the host", error))?;
     let mut command = Command::new("/proc/self/exe");
     command.args(&task.args).env_clear().envs(task.env).current_dir(&task.directory);
@@ -140,10 +143,10 @@ fn run_test() -> Result<(), HarnessError> {
         let failed = |error: io::Error| HarnessError::new("open a shell in the virtual machine", error);
         // The nodes. This process is exempt.
         kill(Pid::from_raw(-1), Signal::SIGSTOP).map_err(|error| failed(error.into()))?;
-        load(&setup.port_modules)?;
+        connect_port(&setup, port.as_deref())?;
         return only_run().and_then(|run| guest_shell::serve(&run)).map_err(failed);
     }
-    load(&setup.port_modules)?;
+    connect_port(&setup, port.as_deref())?;
     send_run_directory().map_err(|error| HarnessError::new("send the run directory to the host", error))
 }
 
@@ -225,6 +228,24 @@ fn create_device_links() -> Result<(), HarnessError> {
         symlink(target, path).map_err(|error| HarnessError::new(format!("create the link {path}"), error))?;
     }
     Ok(())
+}
+
+/// Takes the device of the ports from its driver, if that is built into the kernel, and returns its name. Some versions of QEMU
+/// cannot continue a saved machine in which the device is in use.
+fn release_port() -> Result<Option<String>, HarnessError> {
+    let entries = fs::read_dir(PORT_DRIVER).into_iter().flatten().flatten();
+    let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let Some(device) = names.find(|name| name.starts_with("virtio")) else { return Ok(None) };
+    fs::write(Path::new(PORT_DRIVER).join("unbind"), &device)
+        .map_err(|error| HarnessError::new(format!("release the device {device}"), error))?;
+    Ok(Some(device))
+}
+
+/// Makes the ports to the host appear. `released` is the result of [`release_port`].
+fn connect_port(setup: &GuestSetup, released: Option<&str>) -> Result<(), HarnessError> {
+    load(&setup.port_modules)?;
+    let bound = released.map_or(Ok(()), |device| fs::write(Path::new(PORT_DRIVER).join("bind"), device));
+    bound.map_err(|error| HarnessError::new("connect the port to the host", error))
 }
 
 fn load(modules: &[String]) -> Result<(), HarnessError> {

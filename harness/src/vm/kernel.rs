@@ -28,8 +28,8 @@ pub struct Kernel {
 fn how_to_get(processor: &Processor) -> String {
     format!(
         "Name one with --kernel FILE. On Debian, this unpacks one without installing it:\n  \
-        apt-get download $(apt-cache depends {} | sed -n 's/.*Depends: //p') && \
-        dpkg-deb -x linux-image-*.deb linux   # --kernel linux/boot/vmlinuz-*",
+        apt-get download $(apt-cache depends --recurse --important {} | grep -E '^linux-(image|binary|modules)-[0-9]')\n  \
+        for deb in linux-*.deb; do dpkg-deb -x $deb linux; done   # --kernel $(find linux -name 'vmlinuz*' -type f)",
         processor.kernel_package
     )
 }
@@ -88,7 +88,9 @@ impl Kernel {
         let content = read_module(path).map_err(|error| {
             HarnessError::new(format!("read the kernel module {}", path.display()), error)
         })?;
-        for needed in dependencies(&content) {
+        // The kernel would request the implementation of an algorithm from modprobe. The generic one suits every processor.
+        let soft = soft_dependencies(&content).into_iter().flat_map(|name| [format!("{name}_generic"), name]);
+        for needed in soft.chain(dependencies(&content)) {
             self.collect(&needed, seen, ordered)?;
         }
         ordered.push((name, content));
@@ -149,12 +151,28 @@ fn read_module(path: &Path) -> io::Result<Vec<u8>> {
     unpack(program, File::open(path)?)
 }
 
-/// Returns the modules that a module needs: its section `.modinfo` has a text `depends=a,b`.
+/// Returns the values of a field of a module: its section `.modinfo` has texts such as `depends=a,b`.
+fn field(module: &[u8], name: &str) -> Vec<String> {
+    let key = format!("\0{name}=");
+    let value = |place: usize| module[place + key.len()..].split(|byte| *byte == 0).next();
+    let values = memchr::memmem::find_iter(module, key.as_bytes()).filter_map(value);
+    values.map(|text| String::from_utf8_lossy(text).into_owned()).collect()
+}
+
+/// Returns the modules with symbols that a module needs.
 fn dependencies(module: &[u8]) -> Vec<String> {
-    let key = b"\0depends=";
-    let Some(place) = module.windows(key.len()).position(|bytes| bytes == key) else { return Vec::new() };
-    let text = module[place + key.len()..].split(|byte| *byte == 0).next().unwrap_or_default();
-    String::from_utf8_lossy(text).split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    let lists = field(module, "depends");
+    lists.iter().flat_map(|list| list.split(',')).filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+/// Returns the modules or algorithms that must be loaded before a module: `softdep=pre: a b post: c` (modprobe.d(5)).
+fn soft_dependencies(module: &[u8]) -> Vec<String> {
+    let lists = field(module, "softdep");
+    let before = lists.iter().flat_map(|list| {
+        let words = list.split_whitespace().skip_while(|word| *word != "pre:");
+        words.skip(1).take_while(|word| *word != "post:")
+    });
+    before.map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -226,5 +244,22 @@ mod tests {
             refused.contains("not a kernel for ARM64") && refused.contains("linux-image-cloud-arm64"),
             "{refused}"
         );
+    }
+
+    #[test]
+    fn soft_dependencies_are_loaded_first() {
+        let folder = TempDir::new().unwrap();
+        let kernel = unpacked_package(folder.path());
+        for (name, fields) in [
+            ("lib-crc", "\0softdep=pre: crc32c built-in post: veth\0softdep=pre: nfnetlink\0depends=\0"),
+            ("crc32c_generic", "\0alias=crc32c\0"),
+            ("crc32c-intel", "\0alias=crc32c\0"),
+        ] {
+            fs::write(folder.path().join(format!("lib/modules/6.1.0-test/kernel/net/{name}.ko")), fields)
+                .unwrap();
+        }
+        let modules = Kernel::find(Some(&kernel), &X86_64).unwrap().modules(&["lib_crc"]).unwrap();
+        let names: Vec<&str> = modules.iter().map(|(name, _)| name.as_str()).collect();
+        assert_eq!(names, ["crc32c_generic", "nfnetlink", "lib_crc"]);
     }
 }

@@ -19,7 +19,7 @@ use cluster::HarnessError;
 use history::Time;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
-use std::io::{self, BufReader, Read};
+use std::io::{self, BufReader};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -185,16 +185,14 @@ impl VirtualMachine {
     /// Unpacks the run directory that a machine sent before it was switched off.
     fn take_results(&self, qemu: &mut Child, to: &Path, stop: &AtomicBool) -> Result<(), HarnessError> {
         let status = qemu.wait().map_err(run_error)?;
-        let mut errors = String::new();
-        let _ = qemu.stderr.take().map(|mut stderr| stderr.read_to_string(&mut errors));
         self.unpack_results(to).map_err(|error| {
             // Nothing had been recorded, or QEMU got the signal, too.
             if stop.load(Ordering::Relaxed) {
                 return interruption();
             }
             let console = to.join(CONSOLE);
-            let last = last_lines(&console);
-            let why = format!("no results arrived ({error}); QEMU: {status} {}\n{last}", errors.trim());
+            let (errors, last) = (qemu::messages(&console), last_lines(&console));
+            let why = format!("no results arrived ({error}); QEMU: {status} {errors}\n{last}");
             HarnessError::new("run the virtual machine", why)
                 .advise(format!("{} has all output of the machine.", console.display()))
         })

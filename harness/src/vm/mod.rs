@@ -31,6 +31,7 @@ mod shell_port;
 mod shell_scripts;
 mod size_limit;
 mod snapshot;
+mod watchdog;
 mod zero_compression;
 
 pub use definition_directory::remark_on_directory;

@@ -1,5 +1,6 @@
 //! Starts QEMU with an instruction counter: one processor, and time that advances with executed instructions.
 
+use super::console::last_lines;
 use super::processor::Processor;
 use crate::report;
 use cluster::HarnessError;
@@ -8,7 +9,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::mem::ManuallyDrop;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Memory of a machine in MiB. The host only provides what is used. [`super::size_limit::LIMIT`] depends on it.
@@ -54,8 +55,7 @@ pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: Mem
         // Otherwise Ctrl-C in a terminal would end QEMU before the machine has sent its files.
         .process_group(0)
         .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped());
+        .stdout(Stdio::null());
     command
 }
 
@@ -66,6 +66,7 @@ pub fn command(processor: &Processor, kernel: &Path, memory: &Path, changes: Mem
 /// If QEMU or the file cannot be used.
 pub fn start(mut command: Command, devices: Option<&[u8]>, console: &Path) -> io::Result<Child> {
     File::create(console)?;
+    command.stderr(File::create(log(console))?);
     linux::process::kill_on_parent_exit(&mut command);
     match devices {
         Some(_) => command.args(["-incoming", "fd:0"]).stdin(Stdio::piped()),
@@ -82,6 +83,16 @@ pub fn start(mut command: Command, devices: Option<&[u8]>, console: &Path) -> io
         let _ = input.write_all(devices);
     }
     Ok(qemu)
+}
+
+/// Returns the file with QEMU's own messages, for the machine that writes to the file `console`.
+pub fn log(console: &Path) -> PathBuf {
+    console.with_file_name("qemu.log")
+}
+
+/// Returns QEMU's last messages, for the machine that writes to the file `console`.
+pub fn messages(console: &Path) -> String {
+    last_lines(&log(console))
 }
 
 /// Stops the clock of QEMU that shows the time of day. QEMU shrinks its cache of page table entries (TLB) when its use was low

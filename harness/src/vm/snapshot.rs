@@ -2,15 +2,17 @@
 //! boot the kernel.
 
 use super::cache::{self, Entry, Found};
-use super::console::last_lines;
+use super::console::{TRY_OTHERS, last_lines};
 use super::contents::PROGRAM;
 use super::guest::TASK;
 use super::initramfs::Initramfs;
 use super::kernel::Kernel;
 use super::qemu::{self, MemoryChanges, escaped};
+use super::watchdog::Watchdog;
 use cluster::HarnessError;
 use linux::virtual_machine::{PAUSE_MARK, PAUSE_NS};
 use nix::errno::Errno;
+use nix::sys::statvfs::statvfs;
 use nix::unistd::{Whence, lseek};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -39,6 +41,8 @@ const CONSOLE: &str = "console.log";
 /// processes, QEMU translates it only once.
 const KERNEL_OPTIONS: &str = "quiet panic=-1 cryptomgr.notests norandmaps mitigations=off lsm= init_on_alloc=0 \
     hardened_usercopy=off randomize_kstack_offset=off psi=0";
+/// How long a read from the monitor waits.
+const READ_TIMEOUT: Duration = Duration::from_millis(100);
 const BOOTING: &str = "boot the virtual machine";
 const ADVANCING: &str = "run the test up to the time of the branch";
 /// How many nanoseconds an instruction takes.
@@ -167,7 +171,7 @@ fn save_when_paused(
     let failed = |error: io::Error| HarnessError::new(doing, error);
     let console = directory.join(CONSOLE);
     let (stream, remote) = UnixStream::pair().map_err(failed)?;
-    stream.set_read_timeout(Some(Duration::from_millis(100))).map_err(failed)?;
+    stream.set_read_timeout(Some(READ_TIMEOUT)).map_err(failed)?;
     command
         .args(["-serial", &format!("file:{}", console.display())])
         .args(["-chardev", "null,id=shell", "-chardev", "socket,id=monitor,fd=1"])
@@ -175,19 +179,19 @@ fn save_when_paused(
         .args(["-mon", "chardev=monitor,mode=control", "-no-shutdown"])
         .stdout(OwnedFd::from(remote));
     let mut qemu = qemu::start(command, devices, &console).map_err(failed)?;
-    let mut monitor = Monitor { stream, received: Vec::new(), stop };
+    let mut monitor = Monitor { stream, received: Vec::new(), stop, watchdog: Watchdog::new(&console) };
     let saved = monitor.save_paused_machine(devices.is_none(), &directory.join(DEVICES));
     let _ = qemu.kill();
-    let mut errors = String::new();
-    let _ = qemu.stderr.take().map(|mut stderr| stderr.read_to_string(&mut errors));
     let _ = qemu.wait();
     match saved.and_then(|()| finish(directory)) {
         Ok(()) => Ok(()),
         Err(_) if stop.load(Ordering::Relaxed) => Err(HarnessError::new(doing, "the run was interrupted")),
         Err(error) => {
-            let why = format!("{error}; QEMU: {}\n{}", errors.trim(), last_lines(&console));
-            Err(HarnessError::new(doing, why)
-                .advise("It is saved in $XDG_CACHE_HOME or ~/.cache, which needs about 1 GB of free space."))
+            let why = format!("{error}; QEMU: {}\n{}", qemu::messages(&console), last_lines(&console));
+            let is_full =
+                statvfs(directory).is_ok_and(|disk| disk.blocks_available() * disk.fragment_size() < 1 << 30);
+            let space = "It is saved in $XDG_CACHE_HOME or ~/.cache, which needs about 1 GB of free space.";
+            Err(HarnessError::new(doing, why).advise(if is_full { space } else { TRY_OTHERS }))
         }
     }
 }
@@ -197,6 +201,7 @@ struct Monitor<'s> {
     stream: UnixStream,
     received: Vec<u8>,
     stop: &'s AtomicBool,
+    watchdog: Watchdog,
 }
 
 impl Monitor<'_> {
@@ -240,7 +245,9 @@ impl Monitor<'_> {
             match self.stream.read(&mut bytes) {
                 Ok(0) => return Err(io::Error::other("QEMU exited")),
                 Ok(count) => self.received.extend_from_slice(&bytes[..count]),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    self.watchdog.waited(READ_TIMEOUT)?
+                }
                 Err(error) => return Err(error),
             }
             if self.stop.load(Ordering::Relaxed) {

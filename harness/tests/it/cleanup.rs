@@ -224,10 +224,26 @@ fn a_panic_leaves_nothing_behind() {
 
 #[test]
 #[ignore = "real: needs root and FUSE"]
-fn a_machine_with_remaining_faults_is_refused_until_it_is_cleaned() {
+fn the_next_run_or_clean_removes_the_mounts_of_a_run_without_a_warden() {
+    remove_mounts_with(&[
+        "test",
+        "raft",
+        "--on",
+        "local",
+        "--nodes",
+        "1",
+        "--time-limit",
+        "1s",
+        "--nemesis",
+        "none",
+    ]);
+    remove_mounts_with(&["clean"]);
+}
+
+/// Kills a run and its warden, and checks that this command removes the mounts.
+fn remove_mounts_with(command: &[&str]) {
     let FaultyRun { mut child, inventory, before, store } =
         run_with_faults("local", &[], &["sicken"], no_resources());
-    // If the warden is killed as well, only `tribunal clean` can clean up.
     let wardens: Vec<u32> = inventory
         .processes()
         .into_iter()
@@ -244,16 +260,71 @@ fn a_machine_with_remaining_faults_is_refused_until_it_is_cleaned() {
     wait_until("every node is gone", || inventory.take().len() == mounts());
     assert_eq!(mounts(), 5);
     let next = TempDir::new().expect("there is a temporary directory");
-    let args = ["test", "raft", "--on", "local", "--time-limit", "1s", "--nemesis", "none"];
-    let refused = run(&args, next.path());
-    assert_eq!(refused.code, Some(255), "{}", refused.transcript());
-    let place = store.path().to_str().expect("temporary paths are text");
-    for words in ["has left", place, "nodes/n3/data", "`tribunal clean`"] {
-        assert!(refused.err.contains(words), "{words}: {}", refused.transcript());
+    let ended = run(command, next.path());
+    assert!(matches!(ended.code, Some(0 | 2)), "{}", ended.transcript());
+    assert_eq!(inventory.take(), before, "{}", store.path().display());
+}
+
+/// Starts a small run with disk faults, which probes for FUSE and control groups first.
+fn start_small_run(on: &str, store: &Path) -> Child {
+    let options =
+        "--nodes 2 --rate 5 --time-limit 10m --nemesis crash,pause,pressure --nemesis-interval 100ms";
+    let args = ["test", "raft", "--on", on, "--allow-missing"].into_iter().chain(options.split(' '));
+    let mut command = tribunal(&args.collect::<Vec<_>>(), store);
+    command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts")
+}
+
+/// Returns the processes, mounts, control groups and directories of probes that these controllers have in this store.
+fn remains(store: &Path, controllers: &[u32]) -> Vec<String> {
+    let names = vec![store.to_str().expect("temporary paths are text").to_owned()];
+    let mut left: Vec<String> = Inventory { names, ..no_resources() }.take().into_iter().collect();
+    let entries =
+        |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let runs = entries(&store.join("raft-register")).flat_map(|run| entries(&run));
+    let paths = entries(store).chain(runs).chain(linux::cgroup::find("tribunal"));
+    let is_own = |path: &String| {
+        path.contains("disk-probe")
+            || controllers.iter().any(|pid| path.contains(&format!("/tribunal-{pid}-")))
+    };
+    left.extend(paths.map(|path| path.display().to_string()).filter(is_own));
+    left
+}
+
+#[test]
+#[ignore = "real: needs root and FUSE"]
+fn a_controller_that_is_killed_while_it_probes_leaves_nothing() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let mut child = start_small_run("local", store.path());
+    let (place, mounts) = (store.path().to_string_lossy(), || fs::read_to_string("/proc/self/mounts"));
+    // A probe takes only milliseconds.
+    while !mounts().expect("there is /proc").contains(&*place) {
+        assert_eq!(child.try_wait().expect("it is our child"), None);
     }
-    let cleaned = run(&["clean"], next.path());
-    assert!(cleaned.code == Some(0) && cleaned.out.contains(place), "{}", cleaned.transcript());
-    assert_eq!(inventory.take(), before);
-    let begun = run(&args, next.path());
-    assert!(!begun.err.contains("has left"), "{}", begun.transcript());
+    child.kill().and_then(|()| child.wait()).expect("it is our child");
+    wait_until("nothing is left", || remains(store.path(), &[child.id()]).is_empty());
+}
+
+#[test]
+#[ignore = "soak: kills 200 controllers"]
+fn soak_controllers_that_are_killed_at_random_moments_leave_nothing() {
+    let (mut rng, mut longest) = (history::Rng::new(1), Duration::ZERO);
+    for number in 0..200 {
+        let store = TempDir::new().expect("there is a temporary directory");
+        let delay = if number % 2 == 0 { rng.bits() % 300 } else { 300 + rng.bits() % 900 };
+        let mut child = start_small_run(if number % 4 < 2 { "local" } else { "netns" }, store.path());
+        std::thread::sleep(Duration::from_millis(delay));
+        assert_eq!(child.try_wait().expect("it is our child"), None, "run {number} did not start");
+        child.kill().and_then(|()| child.wait()).expect("it is our child");
+        let killed = std::time::Instant::now();
+        // No other run is started meanwhile, since it would remove what is left.
+        wait_until(&format!("nothing is left of run {number}"), || {
+            remains(store.path(), &[child.id()]).is_empty()
+        });
+        longest = longest.max(killed.elapsed());
+    }
+    println!("everything was gone after at most {longest:?}");
+    let store = TempDir::new().expect("there is a temporary directory");
+    let next =
+        run(&["test", "raft", "--nodes", "1", "--time-limit", "3s", "--nemesis", "none"], store.path());
+    assert_eq!(next.code, Some(0), "{}", next.transcript());
 }

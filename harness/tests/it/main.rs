@@ -43,6 +43,7 @@ mod ssh_hosts;
 mod stale_read;
 mod store;
 mod stored_seeds;
+mod strangers;
 mod sweep;
 mod system_targets;
 mod systems;

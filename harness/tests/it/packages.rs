@@ -76,10 +76,14 @@ fn a_program_for_another_processor_is_packed_without_running_it() {
     for ending in [
         format!("_{debian}.deb"),
         format!("-{name}-linux.tar.gz"),
-        format!("-py3-none-manylinux_2_17_{name}.manylinux2014_{name}.whl"),
+        format!("-py3-none-manylinux2014_{name}.manylinux_2_17_{name}.musllinux_1_1_{name}.whl"),
     ] {
         assert!(listed.lines().any(|package| package.ends_with(&ending)), "no {ending} in {listed}");
     }
+    assert!(listed.contains("tribunal_harness-"), "`tribunal` is the name of another wheel: {listed}");
+    let dynamic = Command::new(script).args(["--program", "/bin/sh", "dynamic"]).current_dir(at).output();
+    let refused = ProgramResult::of(dynamic.expect("the script starts"));
+    assert!(refused.err.contains("is linked dynamically"), "{}", refused.transcript());
     let architecture = run(at, &["sh", "-c", "dpkg-deb -f packages/*.deb Architecture"]);
     assert_eq!(architecture.trim(), debian);
     run(at, &["sh", "-c", "dpkg-deb -x packages/*.deb deb"]);

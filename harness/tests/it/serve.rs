@@ -201,3 +201,29 @@ fn a_server_with_too_many_connections_accepts_others_later() {
     drop(connections);
     assert_eq!(server.get("/").0, 200);
 }
+
+#[test]
+fn links_do_not_lead_out_of_the_store() {
+    let [store, outside] = [(); 2].map(|()| TempDir::new().expect("there is a temporary directory"));
+    assert_eq!(run(&stale_read::valid_twin(), store.path()).code, Some(0));
+    let place = fs::read_link(store.path().join("latest")).expect("there is a run");
+    let (directory, secret) = (store.path().join(&place), outside.path().join("node.log"));
+    fs::write(&secret, "sesame").expect("it can be written");
+    let link = |to: &std::path::Path, name: &str| {
+        let _missing = fs::remove_file(directory.join(name));
+        std::os::unix::fs::symlink(to, directory.join(name)).expect("the store is ours");
+    };
+    let server = Server::start(&store, &[]);
+    let status = |file: &str| server.get(&format!("/run/{}/{file}", place.display())).0;
+    link(&secret, "operations.json");
+    link(&directory.join("plan.json"), "bug.tribunal");
+    assert_eq!([status("operations.json"), status("bug.tribunal"), status("")], [403, 200, 200]);
+    fs::remove_file(directory.join("operations.json")).expect("it is there");
+    link(&secret, "report.html");
+    assert_eq!(status(""), 403);
+    fs::remove_file(directory.join("report.html")).expect("it is there");
+    assert_eq!(status(""), 200);
+    fs::create_dir(directory.join("nodes")).expect("the store is ours");
+    link(outside.path(), "nodes/n1");
+    assert_eq!(status(""), 403);
+}

@@ -89,29 +89,6 @@ impl Disk {
     }
 }
 
-/// Checks that no killed agent of another run has left lossy disks mounted on this machine. Mounts in `home`, the directory
-/// of this agent's node, are no error.
-///
-/// # Errors
-/// If there are such mounts: which, and how to remove them. Also if the list of mounts cannot be read.
-pub fn check_leftovers(home: &Path) -> Result<(), String> {
-    let leftovers = disk::leftovers().map_err(|why| why.to_string())?;
-    refuse(home, &leftovers)
-}
-
-fn refuse(home: &Path, leftovers: &[PathBuf]) -> Result<(), String> {
-    let other = leftovers.iter().filter(|mount| !mount.starts_with(home));
-    let other: Vec<String> = other.map(|mount| mount.display().to_string()).collect();
-    if other.is_empty() {
-        return Ok(());
-    }
-    let left = other.join(", ");
-    Err(format!(
-        "a run that was killed has left mounts on this host, {left}: `tribunal clean` with the same --hosts removes \
-         them"
-    ))
-}
-
 /// Unmounts the lossy disks at or below this path whose FUSE server has ended. Killed agents leave them behind.
 ///
 /// # Errors
@@ -120,18 +97,4 @@ pub fn unmount_leftovers(path: &Path) -> Result<(), String> {
     let mut leftovers = disk::leftovers().map_err(|why| why.to_string())?;
     leftovers.retain(|mount| mount.starts_with(path));
     leftovers.iter().try_for_each(|mount| disk::force_unmount(mount)).map_err(|why| why.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn leftovers_of_another_run_are_refused_and_those_of_this_run_are_not() {
-        let home = Path::new("/var/tmp/tribunal/runs/b/n1");
-        assert_eq!(refuse(home, &[]), Ok(()));
-        assert_eq!(refuse(home, &[home.join("data")]), Ok(()));
-        let why = refuse(home, &[home.join("data"), "/var/tmp/tribunal/runs/a/n1/data".into()]).unwrap_err();
-        assert!(why.contains("runs/a/n1/data: `tribunal clean`") && !why.contains("runs/b"), "{why}");
-    }
 }

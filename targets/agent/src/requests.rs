@@ -51,7 +51,8 @@ impl RequestHandler {
         match request {
             Request::Ping => Ok(Answer::Done),
             Request::Start(line) => {
-                disk::check_leftovers(&self.home)?;
+                // What stays belongs to another user, and is not in the way.
+                let _others = linux::disk::remove_leftovers();
                 resource_limit::remove_leftover_groups()?;
                 self.node.start(&self.own_program, &line).map(Answer::Started)
             }

@@ -1,4 +1,4 @@
-//! Checks that nothing of earlier runs is left on this machine.
+//! Removes what killed runs have left on this machine, and checks that nothing of it is in the way.
 
 use crate::warden;
 use cluster::HarnessError;
@@ -52,14 +52,10 @@ fn refuse_leftovers_after(
     }
 }
 
-/// Returns the mounts of lossy disks that killed runs have left: file systems without a process that serves them. Each is
-/// described for a message: "the mount PATH".
-///
-/// # Errors
-/// If the kernel does not list the mounts.
-pub fn leftover_mounts() -> Result<Vec<String>, String> {
-    let mounts = linux::disk::leftovers().map_err(|why| why.to_string())?;
-    Ok(mounts.iter().map(|mount| format!("the mount {}", mount.display())).collect())
+/// Removes the mounts and control groups of runs that have provably ended. What stays, such as that of another user, is not in
+/// the way: each run has its own directory and its own names.
+pub fn remove_leftovers() {
+    let _not_in_the_way = (linux::disk::remove_leftovers(), crate::resource_limits::clean());
 }
 
 #[cfg(test)]

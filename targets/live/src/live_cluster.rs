@@ -263,7 +263,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             return Err(HarnessError::new("start the cluster", why));
         }
         if self.platform.is_local() {
-            earlier_runs::refuse_leftovers("start the cluster", earlier_runs::leftover_mounts)?;
+            earlier_runs::remove_leftovers();
         }
         allow_open_files();
         let rng = Rng::new(self.seed);

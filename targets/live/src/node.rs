@@ -1,7 +1,9 @@
 //! Starts, signals, observes and reaps the processes of one node.
 
+mod log_file;
 mod process_state;
 
+pub use log_file::LOG_GAP;
 pub use process_state::{NodeProcess, ProcessState, Serving};
 
 use crate::hosts::{ChildProcess, Hosts};
@@ -562,7 +564,7 @@ impl Node {
         self.state(|state| state.serving.as_ref()?.status.as_ref()?.members.clone())
     }
 
-    /// Requests the node's status every 50 ms and records it, until the task is cancelled.
+    /// Requests the node's status every 50 ms and records it, and limits the size of its log, until the task is cancelled.
     pub async fn poll_status(self: Arc<Self>) {
         loop {
             let running =
@@ -579,6 +581,11 @@ impl Node {
                     }
                     false
                 });
+            }
+            if log_file::is_too_large(&self.log)
+                && let Err(error) = self.run_blocking(|node| log_file::shorten(&node.log)).await
+            {
+                tracing::debug!("cannot shorten {}: {error}", self.log.display());
             }
             sleep(Duration::from_millis(50)).await;
         }
@@ -598,9 +605,10 @@ impl Node {
 
     /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB are searched.
     pub fn log_tail(&self, lines: usize) -> Vec<String> {
-        let log = fs::read(&self.log).unwrap_or_default();
-        let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(4096)..]).into_owned();
-        let lines_in_log: Vec<&str> = tail.lines().filter(|line| !line.trim().is_empty()).collect();
+        let tail = log_file::tail(&self.log, 4096).unwrap_or_default();
+        let tail = String::from_utf8_lossy(&tail);
+        let lines_in_log: Vec<&str> =
+            tail.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
         lines_in_log[lines_in_log.len().saturating_sub(lines)..]
             .iter()
             .map(|line| (*line).to_owned())

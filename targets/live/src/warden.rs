@@ -6,13 +6,14 @@
 //! end of a pipe. Only the controller holds the other end, and reports through it when nothing is left to clean up. If the
 //! pipe closes without that report, the warden waits until the controller has ended and removes what belonged to it.
 //!
-//! It needs no list of what was created, because names identify the owner: mounts have a fixed source and lie below
-//! the run's directory; containers and control groups contain the PID and start time of the controller. So do the
+//! It needs no list of what was created, because names identify the owner: the sources of mounts,
+//! containers and control groups contain the PID and start time of the controller. So do the
 //! undo logs for existing containers (`docker/undo_log.rs`).
 
 use crate::docker::{self, Engine};
 use crate::resource_limits;
 use cluster::HarnessError;
+use linux::disk::{self, DiskError};
 use linux::process::Process;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::setsid;
@@ -171,7 +172,7 @@ fn clear(watch: &WatchedRun, owner: Process) -> Result<(), String> {
 /// Removes everything that belonged to the owner, and reverts what it did to other containers. Returns how many
 /// things that were.
 fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
-    let mounts = mounts(&watch.directory);
+    let mounts = mounts(&watch.directory, owner);
     // A frozen process does not even react to SIGKILL, so control groups are removed early.
     let groups: Result<Vec<PathBuf>, _> =
         resource_limits::remove_groups(|run| run.owner() == owner).into_iter().collect();
@@ -184,15 +185,19 @@ fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
     Ok(mounts? + groups.map_err(|why| why.to_string())?.len() + reverted?.len() + objects?.len())
 }
 
-fn mounts(directory: &Path) -> Result<usize, String> {
-    let unused_mounts = linux::disk::leftovers().map_err(|why| why.to_string())?;
-    let in_directory: Vec<PathBuf> =
-        unused_mounts.into_iter().filter(|mount| mount.starts_with(directory)).collect();
-    in_directory
-        .iter()
-        .try_for_each(|mount| linux::disk::force_unmount(mount))
-        .map_err(|why| why.to_string())?;
-    Ok(in_directory.len())
+/// Removes the mounts of ended processes. Only one that remains below the run's directory is an error.
+fn mounts(directory: &Path, owner: Process) -> Result<usize, String> {
+    let own = |mounts: Result<Vec<PathBuf>, DiskError>| -> Result<Vec<PathBuf>, String> {
+        let mounts = mounts.map_err(|why| why.to_string())?;
+        Ok(mounts.into_iter().filter(|mount| mount.starts_with(directory)).collect())
+    };
+    let (found, left) = (own(disk::leftovers())?, own(disk::remove_leftovers())?);
+    // Probes are in the run's directory, and in the store above it.
+    directory.ancestors().take(3).for_each(|directory| disk::remove_probes(directory, owner.pid));
+    match left.first() {
+        Some(mount) => Err(format!("{} cannot be unmounted", mount.display())),
+        None => Ok(found.len()),
+    }
 }
 
 #[cfg(test)]

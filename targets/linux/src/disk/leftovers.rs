@@ -6,6 +6,7 @@
 
 use super::error::DiskError;
 use super::kernel::{self, Unmount};
+use super::probe;
 use crate::process::{Process, pid_namespace};
 use std::fs;
 use std::io;
@@ -39,6 +40,23 @@ pub fn leftovers() -> Result<Vec<PathBuf>, DiskError> {
     Ok(ended.map(|mount| mount.at).collect())
 }
 
+/// Unmounts the [`leftovers`] as far as this user may, and returns the mount points of the others. One that a disk in use is
+/// mounted over stays.
+///
+/// # Errors
+/// If the list of mounts cannot be read.
+pub fn remove_leftovers() -> Result<Vec<PathBuf>, DiskError> {
+    let all = mounts(Path::new("/proc/self/mountinfo"))?;
+    let (ended, served): (Vec<Mount>, Vec<Mount>) = all.into_iter().partition(Mount::is_unserved);
+    for mount in ended.iter().filter(|mount| served.iter().all(|other| other.at != mount.at)) {
+        // It may belong to another user, or another process removes it at the same time.
+        if force_unmount(&mount.at).is_ok() && probe::is_probe(&mount.at) {
+            let _in_use = fs::remove_dir(&mount.at);
+        }
+    }
+    if ended.is_empty() { Ok(Vec::new()) } else { leftovers() }
+}
+
 /// Unmounts the lossy disk (a simulated disk that can lose unsynced data) at this path, even if it is in use. Every process
 /// that still waits for an answer of the disk gets an error: one may be the process that served it, which was killed
 /// while it used its own disk and cannot end before.
@@ -60,8 +78,9 @@ pub fn force_unmount(path: &Path) -> Result<(), DiskError> {
 }
 
 fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
-    let status = Command::new("fusermount3").args(["-u", "-z", "--"]).arg(path).status()?;
-    if status.success() { Ok(()) } else { Err(io::Error::other(format!("fusermount3 failed: {status}"))) }
+    let output = Command::new("fusermount3").args(["-u", "-z", "--"]).arg(path).output()?;
+    let why = || format!("fusermount3 failed: {}", String::from_utf8_lossy(&output.stderr).trim());
+    if output.status.success() { Ok(()) } else { Err(io::Error::other(why())) }
 }
 
 /// Returns whether the process `pid` sees the lossy disk (a simulated disk that can lose unsynced data) that this process

@@ -12,6 +12,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// The AppArmor profile by which distributions confine `fusermount3`: Ubuntu since 25.04.
 const PROFILE: &str = "/etc/apparmor.d/fusermount3";
 
+/// How the name of the directory of a probe begins. The PID and a number follow.
+const PREFIX: &str = ".tribunal-disk-probe-";
+
 /// Checks whether lossy disks (simulated disks that can lose unsynced data) can be mounted in the directory for temporary
 /// files, by mounting one.
 ///
@@ -40,7 +43,7 @@ pub fn check_support_at(directory: &Path) -> Result<(), String> {
     let directory = existing(directory).map_err(|error| {
         format!("cannot find a directory for lossy disks at or above {}: {error}", directory.display())
     })?;
-    let probe = directory.join(format!(".tribunal-disk-probe-{}-{}", std::process::id(), number()));
+    let probe = directory.join(format!("{PREFIX}{}-{}", std::process::id(), number()));
     fs::create_dir(&probe)
         .map_err(|error| format!("cannot create the directory {}: {error}", probe.display()))?;
     let mounted = LossyDisk::mount(&probe, &probe, NameDurability::Kept).and_then(|mut disk| disk.unmount());
@@ -49,6 +52,20 @@ pub fn check_support_at(directory: &Path) -> Result<(), String> {
         Some(advice) => format!("{error}: {advice}"),
         None => error.to_string(),
     })
+}
+
+/// Returns whether this is the directory of a probe.
+pub(super) fn is_probe(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX))
+}
+
+/// Removes the empty directories that the killed process `pid` has left in `directory` when it checked the support for lossy disks.
+pub fn remove_probes(directory: &Path, pid: u32) {
+    let prefix = format!("{PREFIX}{pid}-");
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    for probe in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix)) {
+        let _mounted = fs::remove_dir(probe.path());
+    }
 }
 
 /// Returns what to do about a disk that could not be mounted, as far as the reason is known.

@@ -76,12 +76,17 @@ struct Endpoint {
     ipv4: String,
     #[serde(rename = "GlobalIPv6Address")]
     ipv6: String,
+    /// The addresses that the owner has chosen.
+    #[serde(rename = "IPAMConfig")]
+    fixed: Option<BTreeMap<String, serde_json::Value>>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Config {
     labels: Option<BTreeMap<String, String>>,
+    /// Only Podman reports it.
+    create_command: Option<serde_json::Value>,
 }
 
 /// An address of a container, and the network that the address belongs to.
@@ -163,6 +168,18 @@ impl ContainerInfo {
             addresses.map(|address| Attachment { network: network.clone(), address })
         });
         all.collect()
+    }
+
+    /// Returns an address that the engine has chosen, and may give to another container while this one is down. `None` also if
+    /// the engine is Podman, for which this is not known.
+    pub fn changing_address(&self) -> Option<Attachment> {
+        let networks =
+            self.network_settings.networks.as_ref().filter(|_| self.config.create_command.is_none())?;
+        self.attachments().into_iter().find(|at| {
+            let fixed = networks.get(&at.network).and_then(|endpoint| endpoint.fixed.as_ref());
+            let mut fixed = fixed.into_iter().flatten().filter_map(|(_, address)| address.as_str());
+            !fixed.any(|address| address.parse() == Ok(at.address))
+        })
     }
 
     /// Returns the addresses of the engine's machine at which the container's TCP ports are published (`--publish`). An
@@ -311,5 +328,19 @@ mod tests {
         );
         assert!(info.why_not_restartable().unwrap().contains("--rm"));
         assert_eq!(info.restart_policy(), None);
+    }
+
+    #[test]
+    fn addresses_that_the_owner_has_not_chosen_may_change() {
+        let changing = |endpoint: &str| {
+            let start = r#"[{"Id": "1", "Name": "/a", "State": {"Running": true}, "NetworkSettings": {"Networks": {"net": "#;
+            let info = read(&[start, "{", r#""IPAddress": "10.1.0.2", "#, endpoint, "}}}}]"].concat());
+            info.changing_address().map(|at| at.address.to_string()).unwrap_or_default()
+        };
+        let fixed = r#""IPAMConfig": {"IPv4Address": "10.1.0.2", "LinkLocalIPs": []}"#;
+        assert_eq!(changing(fixed), "");
+        assert_eq!(changing(r#""IPAMConfig": null"#), "10.1.0.2");
+        assert_eq!(changing(r#""IPAMConfig": {}"#), "10.1.0.2");
+        assert_eq!(changing(&format!(r#"{fixed}, "GlobalIPv6Address": "fd00::2""#)), "fd00::2");
     }
 }

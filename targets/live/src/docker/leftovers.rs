@@ -43,15 +43,6 @@ pub fn clean(command: &str) -> Result<Option<Vec<String>>, HarnessError> {
     remove(&engine, RunId::is_over).map(Some).map_err(|why| HarnessError::new(doing, why))
 }
 
-/// Returns the names of the containers, networks and images that ended runs have left in a container engine.
-///
-/// # Errors
-/// If the engine cannot list them.
-pub fn list(engine: &Engine) -> Result<Vec<String>, String> {
-    let list: Result<Vec<_>, String> = KINDS.iter().map(|kind| kind.names(engine, &RunId::is_over)).collect();
-    Ok(list?.concat())
-}
-
 /// Thaws a container that was frozen without the engine, because the engine could not remove it otherwise. If the
 /// process that the engine reports is not the container's, nothing was frozen on this machine.
 fn thaw(engine: &Engine, container: &str) {

@@ -4,7 +4,6 @@ use super::engine::Engine;
 use super::image;
 use super::leftovers;
 use super::run_id::{LABEL, RunId};
-use crate::earlier_runs;
 use cluster::HarnessError;
 use history::NodeId;
 use std::fs;
@@ -37,7 +36,7 @@ impl DockerResources {
     /// Creates an image that contains the file `program`, and a network with addresses for `nodes` nodes.
     ///
     /// # Errors
-    /// If the engine refuses, killed runs have left something in it, or there are too many nodes. Nothing is left
+    /// If the engine refuses, or there are too many nodes. Nothing is left
     /// behind then.
     pub fn create(engine: Engine, program: &Path, nodes: usize) -> Result<DockerResources, HarnessError> {
         if nodes > MAX_NODES {
@@ -46,7 +45,10 @@ impl DockerResources {
                 format!("it has room for at most {MAX_NODES} nodes, including spare ones"),
             ));
         }
-        earlier_runs::refuse_leftovers("create containers", || leftovers::list(&engine))?;
+        // What stays is not in the way: this run gets other names and another subnet.
+        if let Err(why) = leftovers::remove(&engine, RunId::is_over) {
+            tracing::debug!("cannot remove what killed runs have left in the container engine: {why}");
+        }
         let run = RunId::new().map_err(|why| HarnessError::new("choose a name for the containers", why))?;
         let mut resources =
             DockerResources { engine, run, network: [0; 3], cleaned_up: AtomicBool::new(false) };

@@ -166,6 +166,9 @@ impl Platform for DockerPlatform {
             FaultKind::Clock if !self.0.existing.is_empty() && self.0.system.is_some() => {
                 Err(NO_CLOCK_FAULTS.to_owned())
             }
+            FaultKind::Kill => {
+                super::external::check_addresses(&Engine::new(&self.0.command), &self.0.existing)
+            }
             FaultKind::Partition | FaultKind::Packets => linux::net::check_input_filter(),
             _ => Ok(()),
         }

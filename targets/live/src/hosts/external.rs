@@ -85,6 +85,24 @@ pub fn check(engine: &Engine, names: &[String], ports: &[u16]) -> Result<(), Str
     names.iter().try_for_each(check)
 }
 
+/// Checks whether these containers keep their addresses if they are killed and started again.
+///
+/// # Errors
+/// If one may not: why, and what to do about it.
+pub fn check_addresses(engine: &Engine, names: &[String]) -> Result<(), String> {
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    // A missing container is reported when the cluster starts.
+    let infos = ContainerInfo::of_all(engine, &names).unwrap_or_default();
+    let Some((name, at)) = infos.iter().find_map(|info| Some((info.name(), info.changing_address()?))) else {
+        return Ok(());
+    };
+    Err(format!(
+        "the address {} of the container {name} on the network {} is not fixed, so containers may swap addresses after a kill: \
+         set it with `docker run --ip` or `--ip6`, or with `ipv4_address` or `ipv6_address` in Compose",
+        at.address, at.network
+    ))
+}
+
 impl ExternalContainers {
     /// Inspects these containers, one for each node in this order, and removes their restart policies until the end of the run.
     /// In each, a node must listen on all of `ports`: the client port of a system, or the three ports of Tribunal's built-in

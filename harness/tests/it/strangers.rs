@@ -1,0 +1,141 @@
+//! Downloaded runs start no programs without consent, and what a node prints stays text.
+
+use crate::test_program::{ProgramResult, json_file, tribunal};
+use serde_json::json;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A system whose node leaves the file `started` in the project, prints commands to terminals and to GitHub, and exits.
+const DEFINITION: &str = r#"name = "broken"
+[[process]]
+name = "broken"
+start = ["sh", "-c", '''touch PROJECT/started; printf '\033[2J\n::warning::forged\n'; exit 3''']
+ports = { client = 7000 }
+[client]
+command = ["true"]
+[guarantees]
+register = "linearizable"
+faults = []
+"#;
+
+const TEST: &str = "test broken.toml --on local --nodes 1 --nemesis none";
+
+/// A directory with a definition, in which commands are run.
+struct Project(TempDir);
+
+impl Project {
+    fn new() -> Project {
+        let project = Project(TempDir::new().expect("there is a temporary directory"));
+        let text = DEFINITION.replace("PROJECT", project.path().to_str().expect("it is text"));
+        fs::write(project.path().join("broken.toml"), text).expect("it can be written");
+        project
+    }
+
+    fn path(&self) -> &Path {
+        self.0.path()
+    }
+
+    fn run(&self, line: &str) -> ProgramResult {
+        let mut command = tribunal(&line.split(' ').collect::<Vec<_>>(), Path::new("store"));
+        command.env("GITHUB_ACTIONS", "true").env("GITHUB_STEP_SUMMARY", "summary.md");
+        ProgramResult::of(command.current_dir(self.path()).output().expect("the program starts"))
+    }
+
+    fn shell(&self, script: &str) {
+        let done = Command::new("sh").args(["-ec", script]).current_dir(self.path()).status();
+        assert!(done.expect("there is a shell").success(), "{script}");
+    }
+
+    fn starts_node(&self, line: &str) {
+        let ended = self.run(line);
+        assert!(fs::remove_file(self.path().join("started")).is_ok(), "{line}: {}", ended.transcript());
+    }
+
+    fn is_refused(&self, line: &str) {
+        let ended = self.run(line);
+        let shows_command = ended.err.contains("/started; printf") && ended.err.contains("--trust");
+        assert!(ended.code == Some(254) && shows_command, "{line}: {}", ended.transcript());
+        assert!(!self.path().join("started").exists(), "{line}");
+    }
+}
+
+#[test]
+fn only_own_and_trusted_runs_start_their_programs() {
+    let project = Project::new();
+    project.starts_node(TEST);
+    // A history, since none is recorded without a node.
+    project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
+    project.shell("mv store/broken-register/2* own; cp simulated/latest/history.jsonl own; cp -a own copy");
+    project.starts_node("replay own");
+    for line in ["replay copy", "replay copy/history.jsonl --times 2", "shrink copy"] {
+        project.is_refused(line);
+    }
+    project.starts_node("replay copy --trust");
+
+    let text =
+        |name: &str| fs::read_to_string(project.path().join("own").join(name)).expect("it was recorded");
+    let files =
+        ["test.json", "history.jsonl", "system.toml"].map(|name| (name.to_owned(), json!(text(name))));
+    let portable = json!({"tribunal_run": 1, "files": serde_json::Map::from_iter(files)});
+    fs::write(project.path().join("bug.tribunal"), portable.to_string()).expect("it can be written");
+    project.shell("rm broken.toml; echo '# changed' >> own/system.toml");
+    project.is_refused("replay own");
+    project.is_refused("replay bug.tribunal");
+    project.starts_node("replay bug.tribunal --trust");
+}
+
+#[test]
+fn a_run_without_a_seal_is_own_if_its_directory_is_as_old() {
+    let project = Project::new();
+    project.starts_node(TEST);
+    project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
+    project.shell("mv store/broken-register/2* old; cp simulated/latest/history.jsonl old");
+    let (directory, file) = (project.path().join("old"), project.path().join("old/test.json"));
+    let born = fs::metadata(directory).and_then(|found| found.created()).expect("the time of birth is known");
+    let born = jiff::Zoned::try_from(born).expect("it is a usual time");
+    let mut test = json_file(&file);
+    test["seal"].take();
+    let mut start_at = |time: &jiff::Zoned| {
+        test["started"] = json!(time.strftime("%Y%m%dT%H%M%S%.3f").to_string());
+        fs::write(&file, test.to_string()).expect("it can be written");
+    };
+    start_at(&born);
+    project.starts_node("replay old");
+    start_at(&born.saturating_sub(jiff::SignedDuration::from_secs(5)));
+    project.is_refused("replay old");
+}
+
+#[test]
+fn only_own_and_trusted_sweeps_are_resumed() {
+    let project = Project::new();
+    project.starts_node("sweep broken.toml --seeds 1 -- --on local --nodes 1 --nemesis none");
+    project.shell("mv store/sweep-* own; cp -a own copy");
+    project.starts_node("sweep --resume own");
+    project.is_refused("sweep --resume copy");
+    project.starts_node("sweep --resume copy --trust");
+}
+
+#[test]
+fn a_system_that_does_not_start_is_reported_to_ci_as_text_and_can_be_deleted() {
+    let project = Project::new();
+    let ended = project.run(TEST);
+    let output = ended.transcript();
+    assert!(ended.code == Some(255) && output.contains(r"\u001b[2J") && !output.contains('\x1b'), "{output}");
+    let commands: Vec<&str> = output.lines().filter(|line| line.trim_start().starts_with("::")).collect();
+    assert!(
+        matches!(commands[..], [only] if only.starts_with("::error title=error%3A broken.toml::")),
+        "{output}"
+    );
+    project.shell("grep -q 'cannot start node n1' summary.md");
+    project.shell("grep -q '<error message=\"cannot start node n1' store/*/2*/junit.xml");
+
+    let runs = fs::read_dir(project.path().join("store/broken-register")).expect("there is a run");
+    let run = runs.flatten().next().expect("there is a run").path();
+    let starting = fs::File::open(&run).expect("it is there");
+    starting.lock_shared().expect("it can be locked, as by a test in progress");
+    assert_eq!(project.run("runs --delete").code, Some(255));
+    starting.unlock().expect("it is locked");
+    assert!(project.run("runs --delete").code == Some(0) && !run.exists());
+}

@@ -1,0 +1,64 @@
+//! Limits the size of a node's log. The node appends to the file itself, so that no line is lost if it or this process is killed.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::Path;
+
+/// The line that replaces the middle of a node's log that became too large.
+pub const LOG_GAP: &str = "\n[tribunal: this log became too large, so lines are missing here]\n";
+
+/// The size in bytes above which a log is shortened.
+const LIMIT: u64 = 256 << 20;
+/// The number of bytes that remain of its beginning.
+const HEAD: u64 = 64 << 20;
+/// The number of bytes that remain of its end.
+const TAIL: u64 = 16 << 20;
+
+/// Returns the end of a file, at most this number of bytes.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn tail(log: &Path, bytes: u64) -> io::Result<Vec<u8>> {
+    let (mut file, mut end) = (File::open(log)?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(bytes)))?;
+    file.take(bytes).read_to_end(&mut end)?;
+    Ok(end)
+}
+
+/// Returns whether a log must be shortened.
+pub fn is_too_large(log: &Path) -> bool {
+    fs::metadata(log).is_ok_and(|file| file.len() > LIMIT)
+}
+
+/// Replaces the middle of a log by [`LOG_GAP`]. Lines that are written meanwhile may be lost.
+///
+/// # Errors
+/// If it cannot be changed.
+pub fn shorten(log: &Path) -> io::Result<()> {
+    keep_ends(log, HEAD, TAIL)
+}
+
+fn keep_ends(log: &Path, head: u64, end: u64) -> io::Result<()> {
+    let end = tail(log, end)?;
+    let mut file = File::options().append(true).open(log)?;
+    file.set_len(head)?;
+    file.write_all(&[LOG_GAP.as_bytes(), &end].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_log_keeps_both_ends_and_later_lines() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let mut node = File::options().append(true).open(log.path()).unwrap();
+        node.write_all(b"first, many more, last").unwrap();
+        assert!(!is_too_large(log.path()));
+        keep_ends(log.path(), 5, 4).unwrap();
+        node.write_all(b", later").unwrap();
+        assert_eq!(fs::read_to_string(log.path()).unwrap(), format!("first{LOG_GAP}last, later"));
+        node.set_len(LIMIT + 1).unwrap();
+        assert!(is_too_large(log.path()));
+    }
+}
