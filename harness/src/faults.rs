@@ -268,7 +268,7 @@ fn nemesis_spec(
         }
     };
     let lacks_leader = |fault: &FaultSpec| fault.needs_leader() && !system.reports_leader();
-    check_leader(&system, &spec.fault_specs)?;
+    check_leader(system, &spec.fault_specs)?;
     let mut spec = if args.swarm { nemesis::swarm(spec, &abilities.messages, rng) } else { spec };
     // A swarm may add a fault that waits for a new leader.
     spec.fault_specs.retain(|fault| !lacks_leader(fault));

@@ -171,7 +171,7 @@ fn after_a_killed_controller_nodes_exit_and_the_history_can_be_checked() {
     assert_eq!(ended.code, Some(2), "cut short, so unknown: {}", ended.transcript());
     let ok = history(store.path()).matches(r#""outcome":{"ok""#).count();
     assert!(ok > 100 && ended.out.contains("linearizable"), "{}", ended.transcript());
-    assert!(ended.out.contains("\nUNKNOWN\n"), "{}", ended.transcript());
+    assert!(ended.out.contains("\nUNKNOWN "), "{}", ended.transcript());
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn check_that_all_nodes_stay_down(target: &str) {
     let ended = run(&args, store.path());
     assert_eq!(ended.code, Some(2), "{target}: {}", ended.transcript());
     assert!(
-        ended.out.contains("coverage") && ended.out.contains("\nUNKNOWN\n"),
+        ended.out.contains("coverage") && ended.out.contains("\nUNKNOWN "),
         "{target}: {}",
         ended.transcript()
     );
