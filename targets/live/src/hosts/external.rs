@@ -91,8 +91,9 @@ pub fn check(engine: &Engine, names: &[String], ports: &[u16]) -> Result<(), Str
 /// If one may not: why, and what to do about it.
 pub fn check_addresses(engine: &Engine, names: &[String]) -> Result<(), String> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    // A missing container is reported when the cluster starts.
-    let infos = ContainerInfo::of_all(engine, &names).unwrap_or_default();
+    // A container that is missing, or does not run on this machine, is reported when the cluster starts.
+    let mut infos = ContainerInfo::of_all(engine, &names).unwrap_or_default();
+    infos.retain(|info| info.clone().runs_here(engine) == Ok(true));
     let Some((name, at)) = infos.iter().find_map(|info| Some((info.name(), info.changing_address()?))) else {
         return Ok(());
     };
