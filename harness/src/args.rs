@@ -4,6 +4,7 @@ pub use crate::args_of_runs::{
     CompareArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs,
 };
 use crate::branch::Branch;
+pub use crate::mapping_args::command;
 use crate::passwords;
 use crate::{byte_size, duration};
 use clap::builder::{OsStringValueParser, StringValueParser, TypedValueParser};
@@ -278,7 +279,7 @@ pub struct CheckArgs {
     /// at least 2GiB]
     #[arg(long, value_parser = byte_size::parse, value_name = "BYTES")]
     pub memory_budget: Option<usize>,
-    /// Input format: auto, jsonl, compact, edn, json, log, dbcop, plume or awdit
+    /// Input format: auto, jsonl, compact, edn, json, csv, log, dbcop, plume or awdit
     #[arg(long, default_value = "auto", value_parser = format)]
     pub format: FileFormat,
     /// Initial value of every register, if the format is edn, json or log [default: nil, which means never written]
@@ -307,7 +308,8 @@ pub type FileFormat = Option<history::formats::Format>;
 
 fn format(name: &str) -> Result<FileFormat, String> {
     match name {
-        "auto" => Ok(None),
+        // A table is recognised by its header.
+        "auto" | "csv" | "tsv" => Ok(None),
         name => name.parse().map(Some),
     }
 }

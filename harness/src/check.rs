@@ -5,25 +5,32 @@ use crate::args::CheckArgs;
 use crate::check_file::{self, CheckRequest, CheckedFile};
 use crate::exit::Exit;
 use crate::history_file::HistoryFile;
+use crate::mapping_args::MappingArgs;
 use crate::page::ReportPage;
 use crate::progress::ReadProgress;
-use crate::read_history::{open, read_whole, truncation_note};
+use crate::read_history::{OUT_OF_TIME, read_with, truncation_note};
 use crate::report;
 use crate::run_directory::{RunDirectory, TestFile};
-use crate::{anomaly_plots, extra_input, fault_results, results};
+use crate::{anomaly_plots, extra_input, fault_results, readings, results};
 use checkers::Verdict;
 use checkers::catalog::{self, ExtraInput, RequiredInput};
 use cluster::HarnessError;
-use history::formats::{Format, Options};
+use history::formats::{Mapping, Options};
 use history::{EventNumber, History, Naming};
 use serde_json::{Value, json};
 use std::fs;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit codes.
-pub fn check(args: &CheckArgs) -> Exit {
+pub fn check(args: &CheckArgs, mapping: &MappingArgs) -> Exit {
     report::start_logging();
+    let args = &match mapping.read() {
+        Ok(mapping) => Arguments { args, mapping },
+        Err(error) => return report::fail(&error, Exit::Usage),
+    };
     warn_without_effect(args);
     let mut worst = Exit::Valid;
     for path in &args.files {
@@ -39,6 +46,19 @@ pub fn check(args: &CheckArgs) -> Exit {
     worst
 }
 
+/// The command line of `check`, with the mapping that its options describe.
+struct Arguments<'a> {
+    args: &'a CheckArgs,
+    mapping: Mapping,
+}
+
+impl Deref for Arguments<'_> {
+    type Target = CheckArgs;
+    fn deref(&self) -> &CheckArgs {
+        self.args
+    }
+}
+
 /// The exit code of one file, or an error with its exit code.
 type CheckResult = Result<Exit, (HarnessError, Exit)>;
 
@@ -46,8 +66,14 @@ fn usage(error: HarnessError) -> (HarnessError, Exit) {
     (error, Exit::Usage)
 }
 
+/// A file that was not read in time may be fine, so its verdict is unknown.
+fn unread(error: HarnessError) -> (HarnessError, Exit) {
+    let exit = if error.to_string().contains(OUT_OF_TIME) { Exit::Unknown } else { Exit::Usage };
+    (error, exit)
+}
+
 /// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and ignored them.
-fn warn_without_effect(args: &CheckArgs) {
+fn warn_without_effect(args: &Arguments<'_>) {
     let needs = args.model.as_deref().map_or(RequiredInput::History, needs);
     for (is_ignored, flag, model) in [
         (args.pattern.is_some() && needs != RequiredInput::Logs, "--pattern", "log-pattern"),
@@ -59,7 +85,7 @@ fn warn_without_effect(args: &CheckArgs) {
     }
 }
 
-fn check_one(args: &CheckArgs, path: &Path) -> CheckResult {
+fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
     if args.model.as_deref().is_some_and(|model| needs(model) == RequiredInput::Logs) {
         return check_logs(args, path);
     }
@@ -92,18 +118,26 @@ fn needs(model: &str) -> RequiredInput {
 
 /// Checks a history with the checkers of a workload.
 fn check_run(
-    args: &CheckArgs,
+    args: &Arguments<'_>,
     source: &HistoryFile,
     test: Option<&TestFile>,
     spec: &CheckSpec,
 ) -> CheckResult {
-    let CheckRequest { options, time, bytes, .. } = request(args)?;
+    let request = request(args)?;
+    let (time, bytes) = (request.time, request.bytes);
+    let reader = readings::reader(source, &request);
+    let mut reader = reader.map_err(|why| usage(HarnessError::new(format!("read {}", source.name), why)))?;
+    // The report of a workload has no place for guesses.
+    if reader.mapping.take().is_some() {
+        let error =
+            HarnessError::new(format!("check {}", source.name), "--workload reads neither tables nor --map");
+        return Err(usage(error.advise("Use --model instead.")));
+    }
     // A run is always read as a whole, regardless of the memory limit for checking.
-    let opened = open(&source.file, args.format);
-    let format = opened.map_err(|why| usage(HarnessError::new(format!("read {}", source.name), why)))?.format;
-    let read = read_whole(source, Some(format), &options, usize::MAX).map_err(usage)?;
+    let read = read_with(source, &reader, time, usize::MAX).map_err(unread)?;
     let (history, scanned) = read.unwrap_or_default();
-    let torn = truncation_note(&scanned, format);
+    let torn = truncation_note(&scanned, reader.format);
+    scanned.warnings.iter().for_each(|warning| report::warn(warning));
     let naming = Arc::new(Naming { names: scanned.names, events: scanned.labels });
     naming.scope(|| {
         let analysis = analyze::analyze_history(&history, spec, time, bytes);
@@ -150,7 +184,7 @@ fn keep_verdict(run: &RunDirectory, test: &TestFile, analysis: &Analysis, histor
 }
 
 /// Checks node logs without a history.
-fn check_logs(args: &CheckArgs, path: &Path) -> CheckResult {
+fn check_logs(args: &Arguments<'_>, path: &Path) -> CheckResult {
     let request = request(args)?;
     let logs = extra_input::read_logs(path, request.bytes).map_err(usage)?;
     let request = CheckRequest { extra_input: ExtraInput { logs, ..request.extra_input }, ..request };
@@ -161,13 +195,14 @@ fn check_logs(args: &CheckArgs, path: &Path) -> CheckResult {
 }
 
 /// Builds the request from the command line.
-fn request(args: &CheckArgs) -> Result<CheckRequest, (HarnessError, Exit)> {
+fn request(args: &Arguments<'_>) -> Result<CheckRequest, (HarnessError, Exit)> {
     let records = args.records.as_deref().map(extra_input::read_records).transpose().map_err(usage)?;
     Ok(CheckRequest {
         format: args.format,
         model: args.model.clone(),
         expect: args.expect.clone(),
         options: Options { initial: args.initial, nil_is_unknown: args.nil_is_unknown },
+        mapping: args.mapping.clone(),
         extra_input: ExtraInput {
             records: records.unwrap_or_default(),
             logs: Vec::new(),
@@ -179,21 +214,22 @@ fn request(args: &CheckArgs) -> Result<CheckRequest, (HarnessError, Exit)> {
 }
 
 /// Checks a history without a run directory.
-fn check_history(args: &CheckArgs, source: &HistoryFile) -> CheckResult {
+fn check_history(args: &Arguments<'_>, source: &HistoryFile) -> CheckResult {
     let request = request(args)?;
     let mut progress = ReadProgress::new(&source.name);
-    let checked = check_file::check(source, &request, |events| progress.tick(events));
+    let checked = readings::check(source, &request, &mut |events| progress.tick(events));
     progress.clear();
-    let checked = checked.map_err(usage)?;
+    let checked = checked.map_err(unread)?;
     finish(args, source, &checked, || {
-        let read = read_whole(source, checked.format, &request.options, request.bytes / 3 * 2)?;
+        let Some(reader) = &checked.reader else { return Ok(None) };
+        let read = read_with(source, reader, Duration::MAX, request.bytes / 3 * 2)?;
         Ok(read.map(|(history, _)| history))
     })
 }
 
 /// Prints the result of a file, and writes its explanation if requested.
 fn finish(
-    args: &CheckArgs,
+    args: &Arguments<'_>,
     source: &HistoryFile,
     checked: &CheckedFile,
     history: impl FnOnce() -> Result<Option<History>, HarnessError>,
@@ -214,7 +250,7 @@ fn line(source: &HistoryFile, checked: &CheckedFile) -> Value {
     json!({
         "file": source.name,
         "verdict": verdict,
-        "format": checked.format.map(Format::name),
+        "format": checked.format(),
         "model": checked.models.join("+"),
         "guessed": checked.guessed,
         "events": events,
@@ -260,7 +296,7 @@ fn anomaly_events(analysis: &Analysis) -> Value {
 
 /// Writes the explanation, a page and a plot of each anomaly to the `--explain` directory.
 fn explain(
-    args: &CheckArgs,
+    args: &Arguments<'_>,
     source: &HistoryFile,
     analysis: &Analysis,
     history: impl FnOnce() -> Result<Option<History>, HarnessError>,

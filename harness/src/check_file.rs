@@ -2,14 +2,14 @@
 
 use crate::analyze::{Analysis, AnomalyEvent};
 use crate::history_file::HistoryFile;
-use crate::read_history::{Cores, OpenedHistory, check_options, open, scan_until, truncation_note};
+use crate::read_history::{Cores, OpenedHistory, Timed, open, scan_until, truncation_note};
 use crate::statistics::Statistics;
 use crate::tally::Tally;
 use crate::{original_names, read_ahead};
 use checkers::catalog::{self, ExtraInput, Guess};
 use checkers::{Budget, Checker, CheckerSet, Invariants, UnexpectedExits, Verdict};
 use cluster::HarnessError;
-use history::formats::{Format, Options, Scanned};
+use history::formats::{Format, Interpreted, Mapping, Options, Reader, Scanned};
 use history::jsonl::{self, ReadError};
 use history::{History, Naming, Sequence, TimedEvent};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +29,8 @@ pub struct CheckRequest {
     pub expect: Option<String>,
     /// Facts that some formats do not record: the initial value of registers, and what nil means.
     pub options: Options,
+    /// What the user says about the fields and functions of the file.
+    pub mapping: Mapping,
     /// What some models need besides the history: transaction records or logs of nodes.
     pub extra_input: ExtraInput,
     /// The time limit for checking.
@@ -41,8 +43,8 @@ pub struct CheckRequest {
 pub struct CheckedFile {
     /// The verdict and the reports of the checkers.
     pub analysis: Analysis,
-    /// The format of the history; `None` if logs of nodes were checked instead.
-    pub format: Option<Format>,
+    /// How the history was read; `None` if logs of nodes were checked instead.
+    pub reader: Option<Reader>,
     /// The models that the history was checked against, such as `register`.
     pub models: Vec<String>,
     /// Whether the models were guessed.
@@ -57,36 +59,51 @@ pub struct CheckedFile {
     pub original_names: BTreeMap<String, String>,
 }
 
+impl CheckedFile {
+    /// Returns the name of the history's format; `None` if logs of nodes were checked instead.
+    pub fn format(&self) -> Option<&'static str> {
+        self.reader.as_ref().map(|reader| if reader.is_table { "csv" } else { reader.format.name() })
+    }
+}
+
 /// The number of events that are read to guess the model.
 const GUESS_EVENTS: usize = 2_000;
 
-/// Reads the history in `source` and checks it. Calls `progress` regularly with the number of events read so far.
+/// The result of one way to read a file.
+pub enum Attempt {
+    /// The file was checked; the second field says what was guessed to read it.
+    Checked(Box<CheckedFile>, Box<Interpreted>),
+    /// The file was not checked, because it must be read with a mapping.
+    NeedsMapping,
+}
+
+/// Reads the history in `source` with `reader` and checks it. Calls `progress` regularly with the number of events read so far.
+/// If `insist` is set, the file is checked even if it needs a mapping.
 ///
 /// # Errors
 /// If it cannot be read or is malformed, or the requested model does not exist or cannot check it.
 pub fn check(
     source: &HistoryFile,
     request: &CheckRequest,
-    mut progress: impl FnMut(usize),
-) -> Result<CheckedFile, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("check {}", source.name), why);
-    let OpenedHistory { format, .. } = open(&source.file, request.format).map_err(failed)?;
-    check_options(format, &request.options).map_err(failed)?;
+    reader: &Reader,
+    insist: bool,
+    progress: &mut dyn FnMut(usize),
+) -> Result<Attempt, String> {
     // The checkers must exist before the first event is read, but the model is known only from the operations.
     // Therefore the beginning is read twice.
     let mut guess = match &request.model {
         Some(_) => Guess::default(),
-        None => first_guess(&source.file, format, request).map_err(failed)?,
+        None => first_guess(&source.file, reader, request)?,
     };
     loop {
-        let (checked, whole) = read(source, format, request, &guess, &mut progress).map_err(failed)?;
-        match checked {
-            Some(mut checked) => {
-                if request.model.is_some() {
+        let (attempt, whole) = read(source, reader, request, &guess, insist, progress)?;
+        match attempt {
+            Some(mut attempt) => {
+                if let (Attempt::Checked(checked, _), Some(_)) = (&mut attempt, &request.model) {
                     let others = unchecked(&checked.models, &whole.models());
                     checked.warnings.extend(others);
                 }
-                return Ok(checked);
+                return Ok(attempt);
             }
             // Later operations in the file show that other models apply than the first ones suggested.
             None => guess = whole,
@@ -109,12 +126,14 @@ fn unchecked(models: &[String], present: &[&str]) -> Option<String> {
 /// other models, the file is not checked and must be read again.
 fn read(
     source: &HistoryFile,
-    format: Format,
+    reader: &Reader,
     request: &CheckRequest,
     guess: &Guess,
-    progress: &mut impl FnMut(usize),
-) -> Result<(Option<CheckedFile>, Guess), String> {
-    let OpenedHistory { lines, source: reader, .. } = open(&source.file, Some(format))?;
+    insist: bool,
+    progress: &mut dyn FnMut(usize),
+) -> Result<(Option<Attempt>, Guess), String> {
+    let format = reader.format;
+    let OpenedHistory { lines, source: content, .. } = open(&source.file, Some(format))?;
     let (models, made) = checkers(format, request, guess)?;
     let mut checkers: Vec<&dyn Checker> = made.iter().map(AsRef::as_ref).collect();
     if format == Format::Jsonl {
@@ -123,7 +142,7 @@ fn read(
     let mut checker_set = CheckerSet::new(&checkers, request.bytes);
     checker_set.reserve(lines);
     let (mut sequence, mut whole) = (Sequence::default(), Guess::default());
-    let scanned = read_ahead::scan(format, reader, &request.options, |line, entry| {
+    let read = read_ahead::scan(reader, Timed::new(content, request.time), |line, entry| {
         let index = sequence.len();
         let admitted = sequence.admit(entry.time, &entry.event);
         admitted.map_err(|source| ReadError::Malformed { line, source })?;
@@ -134,13 +153,16 @@ fn read(
         checker_set.observe(index, entry);
         Ok(())
     });
-    let scanned = scanned.map_err(|error| error.to_string())?;
+    let mut read = read.map_err(|error| error.to_string())?;
     progress(sequence.len());
+    if read.needs_mapping && !insist {
+        return Ok((Some(Attempt::NeedsMapping), whole));
+    }
     if request.model.is_none() && models != guessed_models(&whole) {
         return Ok((None, whole));
     }
-    let torn = truncation_note(&scanned, format);
-    let Scanned { names, labels: events, skipped, warnings, .. } = scanned;
+    let torn = truncation_note(&read.scanned, format);
+    let Scanned { names, labels: events, skipped, warnings, .. } = std::mem::take(&mut read.scanned);
     checker_set.set_id_info(names.id_info());
     let naming = Arc::new(Naming { names, events });
     let mut shown =
@@ -156,26 +178,18 @@ fn read(
                 let entries = named.iter().filter_map(|at| Some((*at, history.entries().get(*at)?)));
                 entries.for_each(|(at, entry)| shown.add(at, entry));
             }
-            None => read_named_events(&source.file, format, request, &named, &mut shown)?,
+            None => read_named_events(&source.file, reader, &named, &mut shown)?,
         }
         // Freeing a large history takes long, so a thread does it if one can be started.
         drop(std::thread::Builder::new().spawn(move || drop(history)));
         Ok::<_, String>(reports)
     })?;
-    let NamedEvents { anomaly_events, original_names: meanings, .. } = shown;
+    let NamedEvents { anomaly_events, original_names, .. } = shown;
     let analysis = Analysis { torn, anomaly_events, ..Analysis::of(reports, sequence.len()) };
-    let guessed = request.model.is_none();
-    let checked = CheckedFile {
-        analysis,
-        format: Some(format),
-        models,
-        guessed,
-        skipped,
-        naming,
-        warnings,
-        original_names: meanings,
-    };
-    Ok((Some(checked), whole))
+    let (reader, guessed) = (Some(reader.clone()), request.model.is_none());
+    let checked =
+        CheckedFile { analysis, reader, models, guessed, skipped, naming, warnings, original_names };
+    Ok((Some(Attempt::Checked(Box::new(checked), Box::new(read))), whole))
 }
 
 /// Collects the events that anomalies refer to.
@@ -204,7 +218,7 @@ pub fn check_logs(name: &str, model: &str, request: &CheckRequest) -> Result<Che
     let reports = checkers::check_all(&[&*checker], &History::new(), &budget);
     Ok(CheckedFile {
         analysis: Analysis::of(reports, 0),
-        format: None,
+        reader: None,
         models: vec![model.to_owned()],
         guessed: false,
         skipped: 0,
@@ -234,19 +248,19 @@ impl Analysis {
 
 /// Guesses the model from the first events; or from all events if no model that applies to the first ones has the
 /// expected level.
-fn first_guess(path: &Path, format: Format, request: &CheckRequest) -> Result<Guess, String> {
-    let first = guess(path, format, request, GUESS_EVENTS)?;
-    match checkers(format, request, &first) {
+fn first_guess(path: &Path, reader: &Reader, request: &CheckRequest) -> Result<Guess, String> {
+    let first = guess(path, reader, request, GUESS_EVENTS)?;
+    match checkers(reader.format, request, &first) {
         Ok(_) => Ok(first),
-        Err(_) => guess(path, format, request, usize::MAX),
+        Err(_) => guess(path, reader, request, usize::MAX),
     }
 }
 
 /// Guesses the model from the first events, at most `limit`.
-fn guess(path: &Path, format: Format, request: &CheckRequest, limit: usize) -> Result<Guess, String> {
-    let OpenedHistory { source, .. } = open(path, Some(format))?;
+fn guess(path: &Path, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, String> {
+    let source = Timed::new(open(path, Some(reader.format))?.source, request.time);
     let (mut guess, mut events) = (Guess::default(), 0);
-    let scanned = scan_until(format, source, &request.options, Cores::One, |_, entry| {
+    let scanned = scan_until(reader, source, Cores::One, |_, entry| {
         guess.observe(&entry.event);
         events += 1;
         Ok(if events < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
@@ -296,19 +310,18 @@ fn checker(
 /// Reads the file again to collect the events that anomalies refer to.
 fn read_named_events(
     path: &Path,
-    format: Format,
-    request: &CheckRequest,
+    reader: &Reader,
     named: &BTreeSet<usize>,
     shown: &mut NamedEvents<'_>,
 ) -> Result<(), String> {
     let Some(last) = named.last() else { return Ok(()) };
-    let OpenedHistory { source, .. } = open(path, Some(format))?;
-    if format == Format::Jsonl {
+    let OpenedHistory { source, .. } = open(path, Some(reader.format))?;
+    if reader.format == Format::Jsonl {
         let picked = jsonl::pick(source, named, |index, entry| shown.add(index, &entry));
         return picked.map_err(|error| error.to_string());
     }
     let mut index = 0;
-    let scanned = scan_until(format, source, &request.options, Cores::All, |_, entry| {
+    let scanned = scan_until(reader, source, Cores::All, |_, entry| {
         if named.contains(&index) {
             shown.add(index, &entry);
         }

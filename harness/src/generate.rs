@@ -1,9 +1,8 @@
 //! `tribunal generate`: shell completions and manual pages, for packages.
 
-use crate::args::Args;
 use crate::exit::Exit;
+use crate::mapping_args::command;
 use crate::report;
-use clap::CommandFactory;
 use clap_complete::Shell;
 use cluster::HarnessError;
 use std::io;
@@ -24,7 +23,7 @@ pub fn generate(directory: &Path) -> Exit {
 fn write(directory: &Path) -> io::Result<()> {
     std::fs::create_dir_all(directory)?;
     for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-        clap_complete::generate_to(shell, &mut Args::command(), "tribunal", directory)?;
+        clap_complete::generate_to(shell, &mut command(), "tribunal", directory)?;
     }
-    clap_mangen::generate_to(Args::command(), directory)
+    clap_mangen::generate_to(command(), directory)
 }

@@ -30,6 +30,7 @@ mod guarantees;
 mod history_file;
 mod junit;
 mod list;
+mod mapping_args;
 mod markup;
 mod node_logs;
 pub mod observations;
@@ -42,6 +43,7 @@ mod portable;
 mod progress;
 mod read_ahead;
 mod read_history;
+mod readings;
 mod recorded_run;
 mod repeated_runs;
 mod replay;
@@ -71,15 +73,13 @@ mod typed_args;
 mod vm;
 mod warden;
 
-use args::{Args, Command};
-use clap::{CommandFactory, FromArgMatches};
+use args::Command;
 use exit::Exit;
 use std::process::ExitCode;
 
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
-    let parsed = Args::command().try_get_matches_from(typed_args::normalized(std::env::args_os()));
-    let (args, matches) = match parsed.and_then(|matches| Ok((Args::from_arg_matches(&matches)?, matches))) {
+    let (args, mapping, matches) = match mapping_args::parse(typed_args::normalized(std::env::args_os())) {
         Ok(parsed) => parsed,
         Err(error) => {
             let usage = error.use_stderr();
@@ -91,7 +91,7 @@ pub fn main() -> ExitCode {
         Command::Test(options) => test::test(*options).into(),
         Command::Record(options) => test::record(*options).into(),
         Command::Machine => vm::run_guest(),
-        Command::Check(options) => check::check(&options).into(),
+        Command::Check(options) => check::check(&options, &mapping).into(),
         Command::Bench(options) => bench::bench(&options).into(),
         Command::List(options) => list::list(&options).into(),
         Command::Init(options) => definitions::init(&options).into(),

@@ -1,7 +1,7 @@
 //! Reads a history in other threads while the first one handles the events.
 
 use history::TimedEvent;
-use history::formats::{self, Format, Options, Scanned};
+use history::formats::{Format, Interpreted, Reader};
 use history::jsonl::ReadError;
 use std::io::BufRead;
 use std::panic::resume_unwind;
@@ -22,35 +22,33 @@ type Batch = Vec<(usize, TimedEvent)>;
 /// # Errors
 /// If the history cannot be read or is malformed; or the error of `visit`, which ends reading.
 pub fn scan(
-    format: Format,
+    reader: &Reader,
     source: impl BufRead + Send,
-    options: &Options,
     mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
-) -> Result<Scanned, ReadError> {
-    if format == Format::Jsonl {
+) -> Result<Interpreted, ReadError> {
+    if reader.format == Format::Jsonl {
         // Its parsers do all the work.
-        return formats::scan_parallel(format, source, options, visit);
+        return reader.scan_parallel(source, visit);
     }
     std::thread::scope(|scope| {
         let (sender, batches) = sync_channel(WAITING);
-        let reader = scope.spawn(move || read(format, source, options, &sender));
+        let thread = scope.spawn(move || read(reader, source, &sender));
         let visited = batches.iter().flatten().try_for_each(|(line, entry)| visit(line, entry));
         // After an error this makes the reader stop.
         drop(batches);
-        let scanned = reader.join().unwrap_or_else(|panic| resume_unwind(panic));
+        let scanned = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
         visited.and(scanned)
     })
 }
 
 fn read(
-    format: Format,
+    reader: &Reader,
     source: impl BufRead + Send,
-    options: &Options,
     sender: &SyncSender<Batch>,
-) -> Result<Scanned, ReadError> {
+) -> Result<Interpreted, ReadError> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     let stopped = |line| ReadError::Garbled { line, why: "the receiver has stopped".to_owned() };
-    let scanned = formats::scan_parallel(format, source, options, |line, entry| {
+    let scanned = reader.scan_parallel(source, |line, entry| {
         bytes += checkers::weight(&entry.event);
         batch.push((line, entry));
         if bytes < BATCH {
@@ -88,12 +86,10 @@ mod tests {
                 false => Err(ReadError::Garbled { line, why: "enough".to_owned() }),
             }
         };
-        let options = Options::default();
+        let reader = Reader::new(Format::Edn, history::formats::Options::default());
         let ends = [
-            formats::scan(Format::Edn, edn.as_bytes(), &options, |line, entry| {
-                visit(&mut plain, line, entry)
-            }),
-            scan(Format::Edn, edn.as_bytes(), &options, |line, entry| visit(&mut ahead, line, entry)),
+            reader.scan(edn.as_bytes(), |line, entry| visit(&mut plain, line, entry)),
+            scan(&reader, edn.as_bytes(), |line, entry| visit(&mut ahead, line, entry)),
         ];
         let [one, other] =
             ends.map(|end| end.map_or_else(|error| error.to_string(), |_| "the end".to_owned()));

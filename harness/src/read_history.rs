@@ -3,13 +3,14 @@
 use crate::history_file::HistoryFile;
 use crate::read_ahead;
 use cluster::HarnessError;
-use history::formats::{self, Format, Options, Scanned};
+use history::formats::{self, Format, Interpreted, Options, Reader, Scanned};
 use history::jsonl::{ReadError, Torn};
 use history::{History, TimedEvent};
 use std::fs::File;
 use std::io::{self, BufRead, Read};
 use std::ops::ControlFlow;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 /// The number of bytes that are read to detect the format.
 const DETECT_BYTES: usize = 8 << 10;
@@ -18,6 +19,8 @@ const DETECT_BYTES: usize = 8 << 10;
 pub struct OpenedHistory<S> {
     /// The format, given or detected.
     pub format: Format,
+    /// Whether the file is CSV or TSV. Its format is `Format::Json` then.
+    pub is_table: bool,
     /// The estimated number of lines, by which memory is reserved; too small for compressed files.
     pub lines: usize,
     /// The content, uncompressed.
@@ -37,25 +40,76 @@ pub fn open(path: &Path, format: Option<Format>) -> Result<OpenedHistory<impl Bu
     if head.is_empty() {
         return Err("the file is empty".to_owned());
     }
-    let format = format.or_else(|| Format::detect(&head)).ok_or_else(|| Format::unknown(&head))?;
+    let format = format.or_else(|| Format::detect(&head));
+    let is_table = format.is_none() && formats::is_table(&head);
+    let format = format.or(is_table.then_some(Format::Json)).ok_or_else(|| Format::unknown(&head))?;
     let among_first = head.iter().filter(|byte| **byte == b'\n').count();
     let lines = usize::try_from(length).unwrap_or(usize::MAX) / head.len() * among_first;
-    Ok(OpenedHistory { format, lines, source: io::Cursor::new(head).chain(source) })
+    Ok(OpenedHistory { format, is_table, lines, source: io::Cursor::new(head).chain(source) })
+}
+
+/// The end of the error message for a file that was not read in time.
+pub const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise that";
+
+/// The number of bytes that are read whatever the time limit is, so that a small file always gets to its checkers.
+const FREE_BYTES: usize = 16 << 20;
+
+/// A source that fails after a time, because a small compressed file can expand without bounds.
+pub struct Timed<S> {
+    source: S,
+    deadline: Option<Instant>,
+    /// The number of bytes until the next look at the clock.
+    left: usize,
+}
+
+impl<S> Timed<S> {
+    /// Allows `source` to be read for `time` from now on.
+    pub fn new(source: S, time: Duration) -> Timed<S> {
+        Timed { source, deadline: Instant::now().checked_add(time), left: FREE_BYTES }
+    }
+
+    fn check(&mut self) -> io::Result<()> {
+        if self.left == 0 {
+            if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, OUT_OF_TIME));
+            }
+            self.left = 1 << 20;
+        }
+        Ok(())
+    }
+}
+
+impl<S: Read> Read for Timed<S> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.check()?;
+        self.source.read(into).inspect(|count| self.left = self.left.saturating_sub(*count))
+    }
+}
+
+impl<S: BufRead> BufRead for Timed<S> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        self.check()?;
+        self.source.fill_buf()
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.left = self.left.saturating_sub(count);
+        self.source.consume(count);
+    }
 }
 
 /// Calls `visit` with each event of a history and its line number, until it returns [`ControlFlow::Break`]. The result is
-/// `None` then, otherwise what the file contains besides events. `options` has facts that it lacks, such as initial values.
+/// `None` then, otherwise what the file contains besides events.
 /// `cores` says whether to use one core, which is better for a few events, or all.
 ///
 /// # Errors
 /// If the file cannot be read or is malformed; or the error of `visit`, which ends reading.
 pub fn scan_until(
-    format: Format,
+    reader: &Reader,
     source: impl BufRead + Send,
-    options: &Options,
     cores: Cores,
     mut visit: impl FnMut(usize, TimedEvent) -> Result<ControlFlow<()>, ReadError>,
-) -> Result<Option<Scanned>, ReadError> {
+) -> Result<Option<Interpreted>, ReadError> {
     let mut ended = false;
     let visit = |line, entry| match visit(line, entry)? {
         ControlFlow::Continue(()) => Ok(()),
@@ -66,8 +120,8 @@ pub fn scan_until(
         }
     };
     let scanned = match cores {
-        Cores::One => formats::scan(format, source, options, visit),
-        Cores::All => formats::scan_parallel(format, source, options, visit),
+        Cores::One => reader.scan(source, visit),
+        Cores::All => reader.scan_parallel(source, visit),
     };
     if ended { Ok(None) } else { scanned.map(Some) }
 }
@@ -106,10 +160,25 @@ pub fn read_whole(
     bytes: usize,
 ) -> Result<Option<(History, Scanned)>, HarnessError> {
     let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
-    let OpenedHistory { format, source: reader, .. } = open(&source.file, format).map_err(failed)?;
+    let format = open(&source.file, format).map_err(failed)?.format;
     check_options(format, options).map_err(failed)?;
+    read_with(source, &Reader::new(format, *options), Duration::MAX, bytes)
+}
+
+/// Reads a whole history into memory like [`read_whole`], with this reader and in at most this time.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read_with(
+    source: &HistoryFile,
+    reader: &Reader,
+    time: Duration,
+    bytes: usize,
+) -> Result<Option<(History, Scanned)>, HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
+    let content = Timed::new(open(&source.file, Some(reader.format)).map_err(failed)?.source, time);
     let (mut history, mut left) = (History::new(), Some(bytes));
-    let scanned = read_ahead::scan(format, reader, options, |line, entry| {
+    let scanned = read_ahead::scan(reader, content, |line, entry| {
         left = left.and_then(|left| left.checked_sub(checkers::weight(&entry.event)));
         if left.is_none() {
             // Only an error ends reading; it is discarded below.
@@ -121,7 +190,7 @@ pub fn read_whole(
     if left.is_none() {
         return Ok(None);
     }
-    let scanned = scanned.map_err(|error| failed(error.to_string()))?;
+    let scanned = scanned.map_err(|error| failed(error.to_string()))?.scanned;
     history.set_id_info(scanned.names.id_info());
     Ok(Some((history, scanned)))
 }

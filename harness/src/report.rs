@@ -141,10 +141,10 @@ pub fn print_checked_file(name: &str, checked: &CheckedFile) -> Exit {
     let mut page = format!(
         "{name}: {verdict} — {} ({}{guessed}), {} events\n",
         checked.models.join(" and "),
-        checked.format.map_or("node logs", Format::name),
+        checked.format().unwrap_or("node logs"),
         with_separators(analysis.events as u64),
     );
-    let is_tribunal_format = checked.format == Some(Format::Jsonl);
+    let is_tribunal_format = checked.format() == Some(Format::Jsonl.name());
     for report in
         analysis.reports.iter().filter(|report| !is_tribunal_format || report.verdict != Verdict::Valid)
     {
@@ -261,11 +261,12 @@ fn push_anomalies<'d>(
     }
     if report.anomalies.len() > limit {
         let more = report.anomalies.len() - limit;
-        let _ = writeln!(
-            page,
-            "… {more} more findings of the checker {} are in verdict.json; `tribunal check RUN --explain DIR` describes them\n",
-            report.checker
-        );
+        // Only a run has a digest, and a verdict.json.
+        let rest = match analysis.digest.is_empty() {
+            true => "are described if you add `--explain DIR`",
+            false => "are in verdict.json; `tribunal check RUN --explain DIR` describes them",
+        };
+        let _ = writeln!(page, "… {more} more findings of the checker {} {rest}\n", report.checker);
     }
 }
 
@@ -294,10 +295,14 @@ fn push_wrapped(page: &mut String, text: &str) {
 fn push_events(page: &mut String, anomaly: &Anomaly, analysis: &Analysis) {
     let named = |index: &usize| analysis.anomaly_events.binary_search_by_key(index, |event| event.index).ok();
     let shown: Vec<usize> = anomaly.events.iter().filter_map(named).collect();
+    // Files without times, or with a mere count for them, have all events at the beginning.
+    let beginning = history::Time::ZERO.to_string();
+    let has_times = analysis.anomaly_events.iter().any(|event| event.at != beginning);
     for at in shown.iter().take(SHOWN_EVENTS) {
         let event = &analysis.anomaly_events[*at];
         let text = shortened(event.event.to_string());
-        let _ = writeln!(page, "  {:>7}  {:>9}  {text}", EventNumber(event.index).number(), event.at);
+        let time = if has_times { format!("{:>9}  ", event.at) } else { String::new() };
+        let _ = writeln!(page, "  {:>7}  {time}{text}", EventNumber(event.index).number());
     }
     if shown.len() > SHOWN_EVENTS {
         let _ = writeln!(page, "  … and {} more events", shown.len() - SHOWN_EVENTS);

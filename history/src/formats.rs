@@ -1,13 +1,15 @@
 //! Readers for the history formats of other tools, and for the two formats of Tribunal.
 //!
 //! Every reader streams: it passes on one [`TimedEvent`] after the other and keeps only open calls, and the names of
-//! keys and values that are not integers. `docs/reference/other-histories.md` documents what is supported of each format.
+//! keys and values that are not integers. Only records that need a [`Mapping`] are read as a whole, by a [`Reader`].
+//! `docs/reference/other-histories.md` documents what is supported of each format.
 
 mod awdit;
 mod calls;
 mod compressed;
 mod dbcop;
 mod dialect;
+mod doubts;
 mod encoding;
 mod foreign;
 mod forms;
@@ -15,6 +17,8 @@ mod jepsen;
 mod lexer;
 mod lines;
 mod log;
+mod mapped;
+mod mapping;
 mod names;
 mod naming;
 pub mod numbering;
@@ -23,6 +27,7 @@ mod order;
 mod plume;
 mod prefixes;
 mod processes;
+mod reader;
 mod reasons;
 mod rebalance;
 mod record;
@@ -31,6 +36,9 @@ mod replies;
 mod rows;
 mod sessions;
 mod stream;
+mod table;
+mod times;
+mod vocabulary;
 mod write;
 
 use crate::jsonl::{self, ReadError, Torn};
@@ -42,9 +50,12 @@ use std::str::FromStr;
 
 pub use compressed::open;
 pub use encoding::decode_text;
+pub use mapping::Mapping;
 pub use names::Names;
 pub use naming::Naming;
 pub use numbering::Labels;
+pub use reader::{Interpreted, OtherReading, Reader};
+pub use table::is_table;
 pub use write::Edn;
 
 /// A file format for histories.
@@ -242,9 +253,9 @@ fn read(
     match format {
         Format::Jsonl => Ok(Scanned { torn: jsonl::scan_pieces(source, visit)?, ..Scanned::default() }),
         Format::Compact => compact(source.reader(), visit),
-        Format::Edn => jepsen::records(source, lexer::Syntax::Edn, options, visit),
-        Format::Json => jepsen::records(source, lexer::Syntax::Json, options, visit),
-        Format::Log => log::scan(source, options, visit),
+        Format::Edn | Format::Json | Format::Log => {
+            Reader::new(format, *options).stream(source, visit).map(|read| read.scanned)
+        }
         Format::Dbcop => dbcop::scan(source.reader(), visit),
         Format::Plume => plume::scan(source, visit),
         Format::Awdit => awdit::scan(source, visit),

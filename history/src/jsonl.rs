@@ -5,6 +5,7 @@
 //! an error with its line number, because a history with a gap proves nothing. `docs/reference/history.md` documents the
 //! fields.
 
+mod extra_keys;
 mod fast_parser;
 mod parallel;
 
@@ -182,7 +183,9 @@ fn place(line: usize) -> String {
 /// # Errors
 /// If the line is not an event.
 pub fn entry(line: &[u8]) -> io::Result<TimedEvent> {
-    serde_json::from_slice(line).map_err(io::Error::from)
+    serde_json::from_slice(line)
+        .or_else(|error| extra_keys::parse(line).ok_or(error))
+        .map_err(io::Error::from)
 }
 
 /// Reads a whole `history.jsonl` into memory.
@@ -265,7 +268,7 @@ fn next_event(parser: &mut FastParser, text: &mut &[u8]) -> Result<Option<TimedE
 fn parse_json(line: &[u8]) -> Result<TimedEvent, String> {
     // The parser sees one line only, so its line number is always 1.
     let why = |error: serde_json::Error| error.to_string().replace(" at line 1 column ", " at column ");
-    serde_json::from_slice(line).map_err(why)
+    serde_json::from_slice(line).or_else(|error| extra_keys::parse(line).ok_or(error)).map_err(why)
 }
 
 /// Whether a line is empty, such as the one that an editor leaves at the end.

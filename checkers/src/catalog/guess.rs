@@ -2,7 +2,7 @@
 
 use crate::Checker;
 use crate::catalog::filtered_checker::FilteredChecker;
-use history::{Call, CallKind, Event, Mop, Outcome, Reply};
+use history::{Call, CallKind, Event, Mop, MopResult, Outcome, Reply};
 use std::collections::BTreeMap;
 
 /// Guesses from the calls of a history which models of the catalogue apply to it. Pass every event of the history to
@@ -19,6 +19,8 @@ pub struct Guess {
     mixed: usize,
     /// Whether a read returned several elements at once.
     several: bool,
+    /// Whether a transaction read a single value, as only registers have.
+    single: bool,
 }
 
 /// The micro-operations of a transaction, counted by kind.
@@ -50,6 +52,11 @@ impl Guess {
     pub fn observe(&mut self, event: &Event) {
         if let Event::Complete { outcome: Outcome::Ok(Reply::List(values)), .. } = event {
             self.several |= values.len() > 1;
+        }
+        if self.appends + self.writes == 0
+            && let Event::Complete { outcome: Outcome::Ok(Reply::Txn(results)), .. } = event
+        {
+            self.single |= results.iter().any(|result| matches!(result, MopResult::Value(_)));
         }
         let Event::Invoke { call, .. } = event else { return };
         *self.calls.entry(call.kind()).or_default() += 1;
@@ -117,6 +124,7 @@ impl Guess {
         let (lists, registers) = (self.appends > 0, self.writes > 0);
         match self.txns {
             0 => (false, false),
+            _ if !lists && !registers => (!self.single, self.single),
             _ if lists && registers && self.mixed == 0 => (true, true),
             _ => (self.writes <= self.appends, self.writes > self.appends),
         }

@@ -6,3 +6,4 @@ pub(crate) mod phrase;
 pub(crate) mod picture;
 pub(crate) mod rules;
 mod timeline;
+pub(crate) mod times;

@@ -6,6 +6,7 @@ use super::graph::kind;
 use super::phenomenon::{Order, Phenomenon};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
 use crate::explanation::hints;
+use crate::explanation::times::shown_times;
 use crate::{Anomaly, CycleStep};
 use history::{EventNumber, Key};
 
@@ -53,11 +54,13 @@ fn when(table: &TxnTable, number: u32) -> String {
     let ended = table.completed(number);
     let (from, to) = (EventNumber::from(table.invoked(number)), EventNumber::from(ended));
     let (begin, end) = table.times(number);
+    let late = table.times(table.len() as u32 - 1).0.max(if ended == NEVER { begin } else { end });
+    let [both, begin, end] = [&[begin, end][..], &[begin], &[end]].map(|times| shown_times(times, late));
     match (table.outcome_of(number), ended) {
-        (_, NEVER) => format!("event {from}, {begin}, never completed"),
-        (TxnOutcome::Ok, _) => format!("events {from} and {to}, {begin} to {end}"),
-        (TxnOutcome::Fail, _) => format!("events {from} and {to}, {begin} to {end}, failed"),
-        (TxnOutcome::Unknown, _) => format!("event {from}, {begin}, unknown since event {to}, {end}"),
+        (_, NEVER) => format!("event {from}{begin}, never completed"),
+        (TxnOutcome::Ok, _) => format!("events {from} and {to}{both}"),
+        (TxnOutcome::Fail, _) => format!("events {from} and {to}{both}, failed"),
+        (TxnOutcome::Unknown, _) => format!("event {from}{begin}, unknown since event {to}{end}"),
     }
 }
 

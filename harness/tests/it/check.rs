@@ -212,7 +212,7 @@ fn malformed_files_are_refused_with_a_reason() {
         packed
     };
     let long = format!(
-        "{start}{{:process 2, :type :info, :f :write, :value 2, :error \"{}\"}}",
+        "{start}{{:process 1, :type :info}}\n{{:process 1, :type :info, :f :write, :value 2, :error \"{}\"}}",
         "x".repeat(10 << 20)
     );
     for (name, bytes, what) in [
@@ -237,7 +237,7 @@ fn malformed_files_are_refused_with_a_reason() {
             "is a string, but key 1",
         ),
         ("deep.edn", format!("{start}{{:a {}", "[".repeat(1 << 20)).into_bytes(), "nested more than"),
-        ("long.edn", long.into_bytes(), "line 2 has an impossible event: p2 completes"),
+        ("long.edn", long.into_bytes(), "line 3 has an impossible event: process 1 completes"),
         (
             "utf8.edn",
             [start.as_bytes(), b"{:process 2, :type :invoke, :f :write, :value \"\xff\xfe\"}"].concat(),
@@ -374,7 +374,7 @@ fn explanations_use_the_numbers_and_names_of_the_file() {
     assert_eq!(code, Some(1), "{out}");
     let unwrapped = out.split_whitespace().collect::<Vec<&str>>().join(" ");
     assert!(
-        unwrapped.contains("until event 15 ") && unwrapped.contains("write of v3 (events 13 and 14,"),
+        unwrapped.contains("until event 15,") && unwrapped.contains("write of v3 (events 13 and 14)"),
         "{out}"
     );
     let picture = fs::read_to_string(directory.path().join("explained/h.edn-1-stale-read.svg")).unwrap();

@@ -1,6 +1,6 @@
 //! The reference of the command line in the manual matches the options of the program.
 
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 use regex::Regex;
 use std::fmt::Write;
 
@@ -60,7 +60,7 @@ fn section(command: &Command) -> String {
 
 #[test]
 fn the_golden_page_has_every_option() {
-    let mut program = tribunal::args::Args::command().disable_help_subcommand(true);
+    let mut program = tribunal::args::command().disable_help_subcommand(true);
     program.build();
     let commands = || program.get_subcommands().filter(|command| !command.is_hide_set());
     let links: Vec<String> = commands().map(|command| format!("[{0}](#{0})", command.get_name())).collect();

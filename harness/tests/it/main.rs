@@ -35,6 +35,7 @@ mod packages;
 mod page;
 mod primary_backup;
 mod protocols;
+mod readings;
 mod remote_engines;
 mod runs;
 mod serve;

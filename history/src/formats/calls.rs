@@ -1,6 +1,6 @@
 //! Converts the function (`:f`) and the value of a Jepsen operation into a call.
 
-use super::dialect::{Dialect, Object, is_txn};
+use super::dialect::{Dialect, Object, is_txn, keyed_txn};
 use super::forms::{self, Form};
 use super::lexer::{Node, Syntax, Tape};
 use super::names::{NameKind, Names};
@@ -23,6 +23,8 @@ pub(super) struct CallParser {
     pieces: BTreeSet<Box<str>>,
     /// The number of requests of an echo test so far. Each writes a register of its own.
     echoes: u64,
+    /// The key around the current transaction, if it has one. Each such key has registers of its own.
+    scope: Option<String>,
 }
 
 /// A parsed value, or the reason why it cannot be parsed.
@@ -65,7 +67,7 @@ struct Target {
 impl CallParser {
     pub fn new(syntax: Syntax, nil_is_unknown: bool) -> CallParser {
         let (names, dialect) = (Names::default(), Dialect::default());
-        CallParser { names, dialect, nil_is_unknown, syntax, pieces: BTreeSet::new(), echoes: 0 }
+        CallParser { names, dialect, nil_is_unknown, syntax, pieces: BTreeSet::new(), echoes: 0, scope: None }
     }
 
     /// Returns the syntax of the file: EDN or JSON.
@@ -85,10 +87,12 @@ impl CallParser {
         };
         let invocation =
             |call, keyed| Ok(Request::Call(Invocation { call, keyed, echo: false, number: None }));
+        let keyed_txns = self.dialect.keyed_txns;
+        let has_txn = |value| is_txn(tape, value) || (keyed_txns && keyed_txn(tape, value).is_some());
         let (call, keyed) = match f {
             b"add" | b"read" if self.dialect.rows => return Ok(Request::Rows),
             b"txn" | b"send" | b"poll" => (self.txn(tape, record)?, false),
-            _ if record.value.is_some_and(|value| is_txn(tape, value)) => (self.txn(tape, record)?, false),
+            _ if record.value.is_some_and(has_txn) => (self.txn(tape, record)?, false),
             b"read" | b"read-init" | b"get" => self.read(f, tape, record)?,
             b"dequeue" | b"drain" | b"release" | b"unlock" | b"generate" => {
                 self.read_call(f, tape, record)?
@@ -102,12 +106,17 @@ impl CallParser {
                 self.change(f, tape, record)?
             }
             b"inc" | b"increment" | b"dec" | b"decrement" => self.count(f, tape, record)?,
+            b"delete" if self.dialect.deletes => self.delete(tape, record)?,
+            b"delete" if self.dialect.object == Object::Set => self.change(b"remove", tape, record)?,
+            b"publish" if self.dialect.publishes_to_queue => self.change(b"enqueue", tape, record)?,
+            b"fetch" if self.dialect.publishes_to_queue => self.read_call(b"drain", tape, record)?,
+            b"next-message" if self.dialect.publishes_to_queue => self.read_call(b"dequeue", tape, record)?,
             b"cas" => self.cas(tape, record)?,
             b"insert" => self.insert(tape, record)?,
             b"transfer" => (self.transfer(tape, record)?, false),
             b"assign" | b"subscribe" => {
                 let keys = record.value.into_iter().flat_map(|value| tape.inside(value));
-                let keys = keys.map(|key| self.key(tape, key)).collect::<ParseResult<_>>()?;
+                let keys = keys.map(|key| self.log_key(tape, key)).collect::<ParseResult<_>>()?;
                 (Call::Assign { keys, shared: f == b"subscribe" }, false)
             }
             b"echo" => return self.echo(tape, record),
@@ -214,6 +223,23 @@ impl CallParser {
         Ok((call, target.keyed))
     }
 
+    /// A deletion writes the value that stands for nil.
+    fn delete(&mut self, tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
+        let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
+        let key = record.key.or(value.map(|value| tape.pair(value).map_or(value, |(key, _)| key)));
+        Ok((Call::Write { key: self.key_or_first(tape, key)?, value: self.absent()? }, false))
+    }
+
+    /// Returns the value that stands for nil where nil is an ordinary value.
+    pub(super) fn absent(&mut self) -> ParseResult<Value> {
+        self.names.named_value(NameKind::Other, "nil")
+    }
+
+    /// Returns the content of a register, given what a client saw in it.
+    pub(super) fn content(&mut self, seen: Option<Value>) -> ParseResult<Option<Value>> {
+        if seen.is_none() && self.dialect.deletes { self.absent().map(Some) } else { Ok(seen) }
+    }
+
     fn count(&mut self, f: &[u8], tape: &Tape, record: &Record) -> ParseResult<(Call, bool)> {
         let nothing = record.value.is_none_or(|value| tape.node(value) == Node::Nil);
         let keyed = if nothing { Some(false) } else { self.dialect.keyed };
@@ -247,6 +273,7 @@ impl CallParser {
             _ => return Err(wrong.to_owned()),
         };
         let expected = self.value(tape, old)?;
+        let expected = self.content(expected)?;
         let new = self.value(tape, new)?.ok_or("cas cannot write nil")?;
         Ok((Call::Cas { key: self.key_or_first(tape, key.or(record.key))?, expected, new }, key.is_some()))
     }
@@ -306,11 +333,22 @@ impl CallParser {
 
     fn txn(&mut self, tape: &Tape, record: &Record) -> ParseResult<Call> {
         let value = record.value.ok_or("the record of the transaction has no :value")?;
+        let value = self.enter_txn(tape, value)?;
         let mut mops = Vec::with_capacity(tape.inside(value).count());
         for mop in tape.inside(value) {
             mops.push(self.mop(tape, mop)?);
         }
         Ok(Call::Txn { mops })
+    }
+
+    /// Returns the position of the micro-operations in a transaction, and notes the key around them.
+    pub(super) fn enter_txn(&mut self, tape: &Tape, value: usize) -> ParseResult<usize> {
+        if !self.dialect.keyed_txns {
+            return Ok(value);
+        }
+        let keyed = keyed_txn(tape, value);
+        self.scope = keyed.map(|(key, _)| forms::name(tape, key)).transpose()?;
+        Ok(keyed.map_or(value, |(_, txn)| txn))
     }
 
     /// Parses the micro-operation at position `at` of the tape.
@@ -320,7 +358,13 @@ impl CallParser {
         if name == b"poll" {
             return Ok(Mop::Poll);
         }
-        let key = self.key(tape, parts.next().ok_or("a micro-operation has no key")?)?;
+        let key = parts.next().ok_or("a micro-operation has no key")?;
+        let key = match &self.scope {
+            Some(scope) => {
+                self.names.named_key(NameKind::Other, &format!("{scope}/{}", forms::name(tape, key)?))?
+            }
+            None => self.key(tape, key)?,
+        };
         if matches!(name, b"r" | b"read") {
             return Ok(Mop::Read { key });
         }
@@ -373,6 +417,17 @@ impl CallParser {
         }
     }
 
+    /// Returns the log that a consumer names. Maelstrom names logs by strings of digits, but assigns them by integers at
+    /// the end of a test.
+    pub(super) fn log_key(&mut self, tape: &Tape, place: usize) -> ParseResult<Key> {
+        match tape.node(place) {
+            Node::Int(key) if self.names.has_digit_keys() => {
+                self.names.named_key(NameKind::Text, &key.to_string())
+            }
+            _ => self.key(tape, place),
+        }
+    }
+
     /// Returns the value at this place of the tape; `None` for nil.
     pub(super) fn value(&mut self, tape: &Tape, place: usize) -> ParseResult<Option<Value>> {
         if let Node::Int(value) = tape.node(place) {
@@ -393,7 +448,7 @@ impl CallParser {
     pub(super) fn element(&mut self, tape: &Tape, place: usize) -> ParseResult<Value> {
         match self.value(tape, place)? {
             Some(value) => Ok(value),
-            None => self.names.named_value(NameKind::Other, "nil"),
+            None => self.absent(),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Infers what the functions (`:f`) in a file of Jepsen operations mean.
 //!
 //! The same `:read` may read a register, a set, a counter or a bank, and `[1 2]` may be a value, or a key with its
-//! value. Only the responses show which. So the first records of a file are buffered until they have shown it.
+//! value. Only the responses show which. So the first records of a file are buffered until they have shown it. If later
+//! records change the picture, the file needs a second reading.
 
 use super::lexer::{Node, Tape};
 use super::record::{Record, RecordType};
@@ -18,7 +19,7 @@ pub(super) enum Object {
 }
 
 /// How to interpret the functions and values of one file.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Dialect {
     /// The kind of object that `read` reads.
     pub object: Object,
@@ -43,6 +44,12 @@ pub(super) struct Dialect {
     pub completions_only: bool,
     /// Whether no record names its process. Then all records belong to a single process.
     pub anonymous: bool,
+    /// Whether registers are deleted. Then nil is a value like any other, which is written first and by each deletion.
+    pub deletes: bool,
+    /// Whether transactions are written as `[key transaction]`.
+    pub keyed_txns: bool,
+    /// Whether `publish` and `fetch` use a queue, not a stream.
+    pub publishes_to_queue: bool,
 }
 
 /// The shapes of the values seen so far.
@@ -124,6 +131,19 @@ pub(super) struct Survey {
     appends: bool,
     registers: bool,
     lists: bool,
+    texts: bool,
+    keyed_txns: bool,
+    deletes: bool,
+    /// The kind of object that the user's model is about, where the records can leave it open.
+    expected: Option<Expected>,
+}
+
+/// What a model says about the object of a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    Counter,
+    Queue,
+    Text,
 }
 
 /// The names of micro-operations.
@@ -141,7 +161,33 @@ pub(super) fn is_txn(tape: &Tape, value: usize) -> bool {
         })
 }
 
+/// Returns the key and the transaction of `[key transaction]`, as `jepsen.independent` writes it.
+pub(super) fn keyed_txn(tape: &Tape, value: usize) -> Option<(usize, usize)> {
+    tape.pair(value).filter(|(_, inner)| is_txn(tape, *inner))
+}
+
 impl Survey {
+    /// Starts the survey of a file that is checked against the model of this name, if one was chosen.
+    pub fn for_model(model: Option<&str>) -> Survey {
+        let expected = match model.unwrap_or_default() {
+            "counter" | "exact-counter" => Some(Expected::Counter),
+            "text" | "list" => Some(Expected::Text),
+            model if model.ends_with("queue") || model == "stack" => Some(Expected::Queue),
+            _ => None,
+        };
+        Survey { expected, ..Survey::default() }
+    }
+
+    /// Whether a read returned anything but nil, as far as the survey saw it.
+    pub fn has_results(&self) -> bool {
+        self.is_enough() || self.shapes(self.reads).any() || self.shapes(self.gets).any()
+    }
+
+    /// Returns the shapes of values without their keys.
+    fn shapes(&self, shapes: ValueShapes) -> Shapes {
+        if self.objects.known() == Some(false) { shapes.whole } else { shapes.inner }
+    }
+
     /// Adds what a client's record shows about the dialect of the file. `kind` is the type of the record.
     pub fn add(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
         let (invoke, ok) = (kind == RecordType::Invoke, kind == RecordType::Ok);
@@ -152,6 +198,10 @@ impl Survey {
             && is_txn(tape, value)
         {
             return self.transaction(tape, value);
+        }
+        if let Some((_, txn)) = record.value.and_then(|value| keyed_txn(tape, value)) {
+            self.keyed_txns = true;
+            return self.transaction(tape, txn);
         }
         self.single |= record.f.and_then(|f| tape.word(f)).is_some_and(|f| f != b"txn");
         match record.f.and_then(|f| tape.word(f)).unwrap_or_default() {
@@ -172,7 +222,8 @@ impl Survey {
             b"broadcast" | b"remove" | b"contains" => self.removes = true,
             b"inc" | b"increment" | b"dec" | b"decrement" => self.counts = true,
             b"transfer" => self.transfers = true,
-            b"append" => self.changes = true,
+            b"append" => (self.changes, self.texts) = (true, true),
+            b"delete" => (self.changes, self.deletes) = (true, true),
             _ => {}
         }
         let first = |value: usize| tape.inside(value).next().is_some_and(|first| is_row(tape, first));
@@ -196,23 +247,32 @@ impl Survey {
     /// with completions may have no invocations at all.
     pub fn is_enough(&self) -> bool {
         let changes = self.changes || self.adds || self.counts || self.removes || self.transfers;
-        let read = self.reads.whole.any() || self.gets.whole.any();
+        // A string that `get` returns is that of a register, unless strings are appended.
+        let gets = self.shapes(self.gets);
+        let read = self.shapes(self.reads).any() || gets.integer || gets.items || (gets.any() && self.texts);
         self.calls && (self.rows || self.appends || self.registers || (changes && read))
     }
 
     /// Returns the dialect that the evidence suggests.
     pub fn dialect(&self) -> Dialect {
         let keyed = self.objects.known();
-        let of = |shapes: ValueShapes| if keyed == Some(false) { shapes.whole } else { shapes.inner };
-        let gets = of(self.gets);
+        let gets = self.shapes(self.gets);
+        let is_text = self.texts || gets.items || self.expected == Some(Expected::Text);
+        let plain_get = gets.integer || !is_text;
+        let reads = self.shapes(self.reads);
+        let object =
+            self.object(if plain_get && !reads.any() { gets } else { reads }, self.shapes(self.writes));
         Dialect {
-            object: self.object(of(self.reads), of(self.writes)),
+            object,
+            keyed_txns: self.keyed_txns,
+            deletes: self.deletes && object == Object::Register && plain_get,
+            publishes_to_queue: self.expected == Some(Expected::Queue),
             lists: self.appends || (self.lists && !self.registers),
             keyed,
             keyed_queue: self.queues.known(),
             versioned: self.versioned,
             rows: self.rows,
-            plain_get: gets.integer,
+            plain_get,
             zero_is_initial: self.initial,
             completions_only: self.completions && !self.calls && !self.single,
             anonymous: !self.processes,
@@ -225,6 +285,7 @@ impl Survey {
             () if self.counts => Object::Counter,
             () if self.removes => Object::Set,
             () if self.adds && (reads.integer || reads.other) && !reads.items => Object::Counter,
+            () if self.adds && !reads.items && self.expected == Some(Expected::Counter) => Object::Counter,
             () if self.adds => Object::Set,
             () if self.versioned || self.swaps => Object::Register,
             // Values that are written one by one and read together form a set: Jepsen's causal-reverse test.

@@ -1,22 +1,21 @@
 //! Reads Jepsen operations: records of type, process, function and value.
 //!
 //! Operations have the meaning that they have in Jepsen, Knossos and Elle: `:invoke`, then `:ok`, `:fail` or `:info`.
-//! Operations of the nemesis are left out. The order of the records is the order of events. Their times are only
-//! displayed, and are adjusted so that they never run backwards.
+//! Operations of the nemesis are left out. The order of the records is the order of events. Their times are
+//! displayed, and are adjusted so that they never run backwards. What contradicts this reading is noted in [`Doubts`].
 
 use super::calls::{CallParser, Request};
-use super::dialect::Survey;
+use super::dialect::{Dialect, Survey};
+use super::doubts::Doubts;
 use super::lexer::{Syntax, Tape};
-use super::numbering::{Numbering, RecordLabels, SourceRecord, in_record};
+use super::numbering::{LabelUnit, Numbering, RecordLabels, SourceRecord};
 use super::order::IndexOrder;
 use super::record::{Record, RecordType, SourceProcess, natural};
-use super::records::{FileEnd, Piece, Records};
 use super::rows::Rows;
 use super::stream::Stream;
-use super::{Options, ReadError, Scanned, forms};
+use super::{Interpreted, Options, ReadError, Reader, Scanned, forms};
 use crate::jsonl::Torn;
-use crate::pieces::PieceSource;
-use crate::{Event, Key, Time, TimedEvent};
+use crate::{CallKind, Event, Key, Time, TimedEvent};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
 
@@ -25,47 +24,12 @@ const MAX_RECORDS: usize = 10_000;
 /// The maximum length of these records, in bytes.
 const MAX_BUFFERED: usize = 64 << 20;
 
-/// Reads a file of Jepsen operations. `visit` receives each event with the line on which its record begins.
-pub(super) fn records(
-    source: impl PieceSource,
-    syntax: Syntax,
-    options: &Options,
-    visit: &mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
-) -> Result<Scanned, ReadError> {
-    let parse = |(): &mut (), text| Piece::parse(text, syntax);
-    source.parse(false, parse, |pieces| {
-        let mut records = Records::new(pieces, syntax);
-        let mut jepsen = RecordConverter::new(syntax, *options, visit);
-        // The number of records, and the line of the last one.
-        let (mut count, mut last) = (0, 0);
-        let end = loop {
-            let next = records.next().map_err(|error| match error {
-                ReadError::Garbled { line, .. } if line == last => in_record(count, error),
-                error => error,
-            });
-            match next? {
-                Ok((line, tape)) => {
-                    jepsen.read(line, tape)?;
-                    last = line;
-                }
-                Err(end) => break end,
-            }
-            count += 1;
-        };
-        match end {
-            FileEnd::Whole if count == 0 => {
-                Err(ReadError::Alien { found: "the file has no records".to_owned() })
-            }
-            FileEnd::Whole => jepsen.finish(None),
-            FileEnd::Torn { line, bytes } => jepsen.finish(Some(Torn { line, bytes })),
-        }
-    })
-}
-
 /// The open call of a process.
 pub(super) struct Pending {
     /// The line of the invocation.
     pub line: usize,
+    /// The `:time` of the invocation.
+    pub time: Option<i64>,
     pub request: Request,
 }
 
@@ -91,6 +55,19 @@ pub(super) struct RecordConverter<'v> {
     /// Converts the values of records into calls and replies.
     pub(super) calls: CallParser,
     survey: Survey,
+    /// Whether the records come from a mapping, which has ordered them and has shown all of them to the survey.
+    is_mapped: bool,
+    /// Whether the survey has enough evidence.
+    is_settled: bool,
+    /// A bit for each kind of call that was seen.
+    call_kinds: u64,
+    doubts: Doubts,
+    /// The `:time` of the current record.
+    pub(super) time: Option<i64>,
+    /// The time of the first operation of a log.
+    first_logged: Option<i64>,
+    /// Whether a record is marked with `:final?`.
+    has_final_reads: bool,
     /// The buffered records, each with its line; `None` once the dialect is known.
     buffered: Option<Vec<(usize, Vec<u8>)>>,
     buffered_bytes: usize,
@@ -124,15 +101,22 @@ pub(super) struct RecordConverter<'v> {
 
 impl<'v> RecordConverter<'v> {
     pub fn new(
-        syntax: Syntax,
-        options: Options,
+        reader: &Reader,
         visit: &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> RecordConverter<'v> {
+        let (syntax, options) = (reader.syntax(), reader.options);
         RecordConverter {
             syntax,
             options,
             calls: CallParser::new(syntax, options.nil_is_unknown),
-            survey: Survey::default(),
+            survey: Survey::for_model(reader.model.as_deref()),
+            is_mapped: false,
+            is_settled: false,
+            call_kinds: 0,
+            doubts: Doubts::default(),
+            time: None,
+            first_logged: None,
+            has_final_reads: false,
             buffered: Some(Vec::new()),
             buffered_bytes: 0,
             open: FxHashMap::default(),
@@ -152,14 +136,28 @@ impl<'v> RecordConverter<'v> {
         }
     }
 
-    /// Reads the next record, which begins at this line. The first records are buffered until the dialect is known.
-    pub fn read(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
-        let Some(buffered) = &mut self.buffered else { return self.record(line, tape) };
+    /// Adds what a record shows about the dialect.
+    pub fn survey(&mut self, tape: &Tape) {
         let record = Record::of(tape);
         match (record.kind(tape), record.source_process(tape)) {
             (Err(_), _) | (_, Ok(SourceProcess::Nemesis)) => {}
             (Ok(kind), _) => self.survey.add(tape, &record, kind),
         }
+    }
+
+    /// Prepares for the records of a mapping, all of which were passed to [`RecordConverter::survey`]. The `:index` of each
+    /// is its label, which counts `unit`.
+    pub fn begin_mapped(&mut self, unit: LabelUnit) -> Result<(), ReadError> {
+        (self.is_mapped, self.numbering) = (true, Numbering::given(unit));
+        self.infer_dialect()
+    }
+
+    /// Reads the next record, which begins at this line. The first records are buffered until the dialect is known.
+    pub fn read(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
+        if self.buffered.is_some() {
+            self.survey(tape);
+        }
+        let Some(buffered) = &mut self.buffered else { return self.record(line, tape) };
         buffered.push((line, tape.bytes().to_vec()));
         self.buffered_bytes += tape.bytes().len();
         let enough =
@@ -169,7 +167,7 @@ impl<'v> RecordConverter<'v> {
 
     /// Passes the events that are still buffered to `visit`, and returns the names, labels and warnings of the file.
     /// `torn` is the incomplete last record, if there is one.
-    pub fn finish(mut self, torn: Option<Torn>) -> Result<Scanned, ReadError> {
+    pub fn finish(mut self, torn: Option<Torn>) -> Result<Interpreted, ReadError> {
         self.infer_dialect()?;
         self.end_releases()?;
         for DeferredCompletion { line, source_record, event } in std::mem::take(&mut self.late) {
@@ -177,16 +175,25 @@ impl<'v> RecordConverter<'v> {
         }
         self.add_rows()?;
         let skipped = if torn.is_none() { self.add_fetched()? } else { None };
-        let warnings = self.warnings().into_iter().chain(skipped).collect();
+        let mut warnings: Vec<String> = self.warnings().into_iter().chain(skipped).collect();
+        let doubts = self.doubts.finish(&self.survey, self.dialect() != self.calls.dialect);
+        let needs_mapping = !doubts.is_empty();
+        warnings.extend(doubts);
         let (names, labels) = (self.calls.names, self.numbering.finish());
-        Ok(Scanned { torn, names, skipped: self.skipped, labels, warnings })
+        let scanned = Scanned { torn, names, skipped: self.skipped, labels, warnings };
+        Ok(Interpreted {
+            scanned,
+            needs_mapping,
+            has_unread_fields: self.doubts.calls_have_others,
+            has_final_reads: self.has_final_reads,
+            ..Interpreted::default()
+        })
     }
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.order.is_per_process() {
-            let why = "each process counts its own :index, so the order of the records is taken as the order of events";
-            warnings.push(why.to_owned());
+            warnings.push(IndexOrder::PER_PROCESS.to_owned());
         }
         if self.calls.dialect.completions_only {
             let why = "the file has completions without invocations, so all operations are treated as concurrent, and a read \
@@ -201,6 +208,11 @@ impl<'v> RecordConverter<'v> {
         if self.calls.dialect.versioned {
             warnings.push("the values of registers are checked, their versions are not".to_owned());
         }
+        if self.calls.names.has_lost_types() {
+            let why = "a result is a string where an integer was written, or the reverse: they count as different \
+                       values (if the client changed the type, add --map digits=numbers)";
+            warnings.push(why.to_owned());
+        }
         if !self.ignored.is_empty() {
             let ignored = self.ignored.iter().map(|(f, count)| format!("{count} :{f}")).collect::<Vec<_>>();
             warnings.push(format!("left out: operations that concern no object: {}", ignored.join(", ")));
@@ -208,11 +220,16 @@ impl<'v> RecordConverter<'v> {
         warnings
     }
 
+    /// Returns the dialect that the records so far suggest.
+    fn dialect(&self) -> Dialect {
+        let dialect = self.survey.dialect();
+        // With `--initial 0`, a register that holds 0 was written.
+        Dialect { zero_is_initial: dialect.zero_is_initial && self.options.initial.is_none(), ..dialect }
+    }
+
     fn infer_dialect(&mut self) -> Result<(), ReadError> {
         let Some(buffered) = self.buffered.take() else { return Ok(()) };
-        self.calls.dialect = self.survey.dialect();
-        // With `--initial 0`, a register that holds 0 was written.
-        self.calls.dialect.zero_is_initial &= self.options.initial.is_none();
+        self.calls.dialect = self.dialect();
         let mut tape = Tape::default();
         for (line, text) in buffered {
             tape.parse_form(&text, self.syntax).map_err(|why| ReadError::Garbled { line, why })?;
@@ -231,13 +248,16 @@ impl<'v> RecordConverter<'v> {
         self.numbering.record(RecordLabels { index: natural(tape, record.index), line: line as u64 });
         let kind = record.kind(tape).map_err(garbled)?;
         let actor = match record.source_process(tape) {
-            Err(_) if self.calls.dialect.anonymous => SourceProcess::Name("nil".to_owned()),
+            Err(_) if self.calls.dialect.anonymous => SourceProcess::Integer(0),
             actor => actor.map_err(garbled)?,
         };
-        if let Some(time) = record.time.and_then(|time| forms::integer(tape, time)) {
+        self.time = record.time.and_then(|time| forms::integer(tape, time));
+        if let Some(time) = self.time.or_else(|| self.since_first_line(record.logged_time(tape)?)) {
             self.last = self.last.max(Time(time.max(0) as u64));
         }
-        if let Some(index) = record.index.and_then(|index| forms::integer(tape, index)) {
+        if let Some(index) = record.index.and_then(|index| forms::integer(tape, index))
+            && !self.is_mapped
+        {
             self.order.check(index, &actor).map_err(garbled)?;
         }
         let processes = &mut self.calls.names.processes;
@@ -253,6 +273,10 @@ impl<'v> RecordConverter<'v> {
         // A client that continues after an unknown outcome gets a new process number.
         let calls = kind == RecordType::Invoke || self.calls.dialect.completions_only;
         let process = if calls { self.next_number(process).map_err(garbled)? } else { process };
+        self.has_final_reads |= record.is_final(tape);
+        if !self.is_mapped {
+            self.look_for_doubts(line, kind, tape, &record);
+        }
         match kind {
             RecordType::Invoke => self.invoke(line, process, tape, &record),
             _ if self.calls.dialect.completions_only => {
@@ -264,5 +288,48 @@ impl<'v> RecordConverter<'v> {
             }
             _ => self.complete(line, process, kind, tape, &record),
         }
+    }
+
+    /// Returns the time of a line of a log, counted from its first operation.
+    fn since_first_line(&mut self, time: i64) -> Option<i64> {
+        time.checked_sub(*self.first_logged.get_or_insert(time))
+    }
+
+    /// Notes what contradicts the reading that the first records suggested. Most records cost only a few comparisons.
+    fn look_for_doubts(&mut self, line: usize, kind: RecordType, tape: &Tape, record: &Record) {
+        if !self.is_settled {
+            self.survey.add(tape, record, kind);
+            self.is_settled = self.survey.is_enough();
+        }
+        if record.has_others {
+            self.doubts.fields(tape, record, kind);
+        }
+        match (self.time, record.time, kind) {
+            (Some(time), _, RecordType::Invoke) => {
+                self.doubts.times.invocation(line, time as i128, self.is_order_stated(record));
+            }
+            (None, Some(time), _) => self.doubts.unread_time(tape, time),
+            _ => {}
+        }
+    }
+
+    /// Adds an invocation to the survey if its kind of call is new: only that can change a settled dialect.
+    pub(super) fn note_call(&mut self, kind: CallKind, tape: &Tape, record: &Record) {
+        let bit = 1 << kind as u32;
+        if self.call_kinds & bit == 0 && !self.is_mapped && !self.calls.dialect.completions_only {
+            self.call_kinds |= bit;
+            self.survey.add(tape, record, RecordType::Invoke);
+        }
+    }
+
+    /// Compares the times of an operation with the order of the file. `start` is the time of its invocation.
+    pub(super) fn note_completion(&mut self, line: usize, start: Option<i64>, record: &Record) {
+        if let (Some(start), Some(end), false) = (start, self.time, self.is_mapped) {
+            self.doubts.times.completion(line, start as i128, end as i128, self.is_order_stated(record));
+        }
+    }
+
+    fn is_order_stated(&self, record: &Record) -> bool {
+        record.index.is_some() && !self.order.is_per_process()
     }
 }

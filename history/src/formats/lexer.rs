@@ -219,6 +219,35 @@ impl Tape {
         0..self.nodes.len()
     }
 
+    /// Appends the form at `at` to `into`, in a notation that parses to the same form in the syntax of its file. `atom` may
+    /// replace the text of a word or a string; it gets the text, and whether it is a string.
+    pub fn write(&self, at: usize, into: &mut Vec<u8>, atom: &impl Fn(&[u8], bool) -> Option<Vec<u8>>) {
+        let (open, close) = match self.node(at) {
+            Node::Nil => return into.extend(b"nil"),
+            Node::Bool(truth) => return into.extend(truth.to_string().bytes()),
+            Node::Int(number) => return into.extend(number.to_string().bytes()),
+            Node::Word { start, end } => {
+                let word = self.slice(start, end);
+                // The word of `##Inf` lacks the first character.
+                let plain = || if word.starts_with(b"#") { [b"#", word].concat() } else { word.to_vec() };
+                return into.extend(atom(word, false).unwrap_or_else(plain));
+            }
+            Node::Text { start, end, .. } => {
+                let text = self.slice(start, end);
+                return into.extend(atom(text, true).unwrap_or_else(|| [b"\"", text, b"\""].concat()));
+            }
+            Node::Map { .. } => ("{", b'}'),
+            Node::Items { set: true, .. } => ("#{", b'}'),
+            Node::Items { .. } => ("[", b']'),
+        };
+        into.extend(open.bytes());
+        for part in self.inside(at) {
+            into.extend((part > at + 1).then_some(b' '));
+            self.write(part, into, atom);
+        }
+        into.push(close);
+    }
+
     /// Returns the bytes of the record.
     pub fn bytes(&self) -> &[u8] {
         &self.text[self.record.start..self.record.end]

@@ -10,10 +10,8 @@ mod copies;
 mod line;
 mod written;
 
-use super::jepsen::RecordConverter;
-use super::lexer::{Syntax, Tape};
-use super::{Options, ReadError, Scanned, lines};
-use crate::TimedEvent;
+use super::lexer::Tape;
+use super::{Options, ReadError, lines, times};
 use crate::jsonl::Torn;
 use crate::pieces::PieceSource;
 use copies::{CopyDetector, Occurrence};
@@ -25,14 +23,14 @@ pub(super) use line::{find, is_of_jepsen};
 /// The maximum number of lines of a value. Some tests define print methods that use several.
 const MAX_LINES: usize = 100;
 
-/// Reads the operations of a log. `visit` receives each event with the line of its operation.
-pub(super) fn scan(
+/// Passes each operation of a log to `receive` as a record, with its line. Returns the incomplete last one, if there is one.
+pub(super) fn each(
     source: impl PieceSource,
     options: &Options,
-    visit: &mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
-) -> Result<Scanned, ReadError> {
+    receive: &mut dyn FnMut(usize, &Tape) -> Result<(), ReadError>,
+) -> Result<Option<Torn>, ReadError> {
     let mut log = LogReader {
-        jepsen: RecordConverter::new(Syntax::Edn, *options, visit),
+        receive,
         copies: CopyDetector::default(),
         known: WrittenValues::default(),
         open: None,
@@ -56,7 +54,7 @@ pub(super) fn scan(
         torn = Some(Torn { line: open.line, bytes: open.text.len() });
     }
     match log.any || torn.is_some() {
-        true => log.jepsen.finish(torn),
+        true => Ok(torn),
         false => Err(ReadError::Alien {
             found: "no line is an operation that Jepsen logged: use store/NAME/TIME/history.edn of the test"
                 .to_owned(),
@@ -115,7 +113,8 @@ impl Entry {
             Ok(None) => Entry::Other(text.to_vec()),
             Ok(Some((origin, operation))) => {
                 let mut tape = Tape::default();
-                let parsed = LoggedOperation::of(&operation).record(&mut tape);
+                let time = if origin == Origin::Logger { times::in_log_prefix(&text) } else { None };
+                let parsed = LoggedOperation { time, ..LoggedOperation::of(&operation) }.record(&mut tape);
                 Entry::Operation(Operation { origin, text: operation.into_owned(), tape, parsed })
             }
         }
@@ -138,7 +137,7 @@ struct PartialOperation {
 }
 
 struct LogReader<'v> {
-    jepsen: RecordConverter<'v>,
+    receive: &'v mut dyn FnMut(usize, &Tape) -> Result<(), ReadError>,
     copies: CopyDetector,
     known: WrittenValues,
     open: Option<PartialOperation>,
@@ -190,7 +189,7 @@ impl LogReader<'_> {
             Completeness::Shortened => return Err(cut_off(number)),
         }
         self.any = true;
-        self.jepsen.read(number, &tape)?;
+        (self.receive)(number, &tape)?;
         Ok(EntryResult::Whole)
     }
 
@@ -209,7 +208,7 @@ impl LogReader<'_> {
             Completeness::Whole => {
                 self.any = true;
                 self.known.note(&LoggedOperation::of(&open.text));
-                self.jepsen.read(open.line, &tape)
+                (self.receive)(open.line, &tape)
             }
             Completeness::Shortened => Err(cut_off(open.line)),
             Completeness::Open => {

@@ -32,6 +32,10 @@ const NAMES_FROM: u64 = 1 << 63;
 /// The range of numbers from [`NAMES_FROM`] on that is reserved for names.
 const MAX_NAMES: u64 = 1 << 40;
 
+/// What to do about a string of digits beside integers.
+const ALIKE: &str =
+    "write both alike, or add --map digits=numbers if they are equal, --map digits=strings if not";
+
 #[derive(Debug, Default)]
 struct Table {
     numbers: FxHashMap<Box<str>, u64>,
@@ -42,6 +46,12 @@ struct Table {
     is_initial: bool,
     /// The first string or fraction that could be an integer with a lost type.
     digits: Option<(NameKind, String)>,
+    /// Whether the current value is a result of the system, which may have any type.
+    is_result: bool,
+    /// Whether `digits` is such a result.
+    digits_are_result: bool,
+    /// Whether results had another type than the values that were written.
+    lost_types: bool,
     scratch: String,
 }
 
@@ -114,6 +124,26 @@ impl Names {
         self.values.intern(kind, name, "value").map(|number| Value(number as i64))
     }
 
+    /// Sets whether the following values are results of the system, among which `"1"` beside `1` is no error of the file.
+    pub(super) fn expect_any_type(&mut self, is_result: bool) {
+        self.values.is_result = is_result;
+    }
+
+    /// Makes strings of digits differ from integers, wherever they are.
+    pub(super) fn allow_lost_types(&mut self) {
+        (self.keys.lost_types, self.values.lost_types) = (true, true);
+    }
+
+    /// Whether the system returned strings of digits for integers, or the reverse.
+    pub(super) fn has_lost_types(&self) -> bool {
+        self.values.lost_types && !self.keys.lost_types
+    }
+
+    /// Whether some keys are strings of digits.
+    pub(super) fn has_digit_keys(&self) -> bool {
+        matches!(self.keys.digits, Some((NameKind::Text, _)))
+    }
+
     /// Whether this keyword is the name of a key or a value.
     pub(super) fn has_word(&mut self, word: &str) -> bool {
         self.keys.known(NameKind::Other, word).is_some() || self.values.known(NameKind::Other, word).is_some()
@@ -156,9 +186,10 @@ impl Table {
     /// Records the first integer. If a history contains both `1` and `"1"`, a driver may have lost types, and it is
     /// unknown whether they are the same.
     fn admit(&mut self, integer: i64, what: &str) -> Result<u64, String> {
-        if let Some((kind, digits)) = &self.digits {
+        self.lost_types |= self.digits.is_some() && (self.is_result || self.digits_are_result);
+        if let Some((kind, digits)) = self.digits.as_ref().filter(|_| !self.lost_types) {
             return Err(format!(
-                "{what} {integer} is an integer, but {what} {digits} before it is {}: write both alike",
+                "{what} {integer} is an integer, but {what} {digits} before it is {}: {ALIKE}",
                 kind.article()
             ));
         }
@@ -190,11 +221,15 @@ impl Table {
                 if self.is_initial {
                     return Err(initial_mismatch(integer, kind, &shown));
                 }
-                let kind = kind.article();
-                return Err(format!(
-                    "{what} {shown} is {kind}, but {what} {integer} before it is an integer: write both alike"
-                ));
+                self.lost_types |= self.is_result;
+                if !self.lost_types {
+                    let kind = kind.article();
+                    return Err(format!(
+                        "{what} {shown} is {kind}, but {what} {integer} before it is an integer: {ALIKE}"
+                    ));
+                }
             }
+            self.digits_are_result |= self.digits.is_none() && self.is_result;
             self.digits.get_or_insert_with(|| (kind, shown.clone()));
         }
         let number = self.names.len() as u64 + if self.integer.is_some() { NAMES_FROM } else { 0 };

@@ -88,11 +88,18 @@ pub(super) struct Numbering {
     by_index: Option<Runs>,
     by_line: Option<Runs>,
     by_record: Runs,
+    /// What the labels count, if each record brings its label as its index.
+    given: Option<LabelUnit>,
 }
 
 impl Numbering {
     pub fn new() -> Numbering {
         Numbering { by_index: Some(Runs::default()), by_line: Some(Runs::default()), ..Numbering::default() }
+    }
+
+    /// Collects labels that are given as the index of each record, in any order.
+    pub fn given(unit: LabelUnit) -> Numbering {
+        Numbering { given: Some(unit), ..Numbering::default() }
     }
 
     /// Starts the next record, also for one of the nemesis. `place` has the labels that its events may get.
@@ -110,14 +117,19 @@ impl Numbering {
     /// Adds the number of the current record to an error, if several records are on one line.
     pub fn locate(&self, error: ReadError) -> ReadError {
         match self.source_record() {
-            Some(SourceRecord { record, .. }) if self.by_line.is_none() => in_record(record, error),
+            Some(SourceRecord { record, .. }) if self.shares_lines() => in_record(record, error),
             _ => error,
         }
     }
 
+    fn shares_lines(&self) -> bool {
+        self.given.map_or(self.by_line.is_none(), |unit| unit == LabelUnit::Record)
+    }
+
     /// Returns the current record, for events that are added later; `None` before the first record.
     pub fn source_record(&self) -> Option<SourceRecord> {
-        self.place.map(|place| SourceRecord { place, record: self.records - 1 })
+        let place = self.place?;
+        Some(SourceRecord { place, record: self.given.and(place.index).unwrap_or(self.records - 1) })
     }
 
     /// Adds an event that gets the label of `source_record`; does nothing if that is `None`. `added` is whether the
@@ -138,7 +150,7 @@ impl Numbering {
         let (unit, runs) = match (self.by_index, self.by_line) {
             (Some(runs), _) => (LabelUnit::Index, runs),
             (None, Some(runs)) => (LabelUnit::Line, runs),
-            (None, None) => (LabelUnit::Record, self.by_record),
+            (None, None) => (self.given.unwrap_or(LabelUnit::Record), self.by_record),
         };
         Labels { unit, runs }
     }

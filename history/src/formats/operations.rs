@@ -38,7 +38,7 @@ impl RecordConverter<'_> {
             return Err(self.malformed(line, why));
         }
         let request = self.calls.request(tape, record).map_err(garbled)?;
-        self.open.insert(process, Pending { line, request: request.clone() });
+        self.open.insert(process, Pending { line, time: self.time, request: request.clone() });
         if request == Request::Ignored {
             let f = record.f.and_then(|f| tape.word(f)).unwrap_or_default();
             *self.ignored.entry(String::from_utf8_lossy(f).into_owned()).or_default() += 1;
@@ -47,6 +47,7 @@ impl RecordConverter<'_> {
             self.begin_rows(process);
         }
         let Request::Call(invocation) = request else { return Ok(()) };
+        self.note_call(invocation.call.kind(), tape, record);
         if let Call::Add { value, .. } = invocation.call
             && record.f.and_then(|f| tape.word(f)) == Some(b"publish")
         {
@@ -79,13 +80,14 @@ impl RecordConverter<'_> {
         record: &Record,
     ) -> Result<(), ReadError> {
         let garbled = |why: String| ReadError::Garbled { line, why };
-        let Some(Pending { request, .. }) = self.open.remove(&process) else {
+        let Some(Pending { request, time, .. }) = self.open.remove(&process) else {
             let why = format!(
                 "{} completes a call that it never made, or completed already",
                 self.process_name(process)
             );
             return Err(self.malformed(line, why));
         };
+        self.note_completion(line, time, record);
         self.stream.complete(process, kind);
         let invocation = match request {
             Request::Call(invocation) => invocation,
@@ -210,7 +212,7 @@ impl RecordConverter<'_> {
     /// Completes the releases that are open at the end of the file and concern a lock that the client acquired under an
     /// earlier process number: only the completion can name that number.
     pub(super) fn end_releases(&mut self) -> Result<(), ReadError> {
-        let release = |(process, Pending { line, request }): (&u32, &Pending)| match request {
+        let release = |(process, Pending { line, request, .. }): (&u32, &Pending)| match request {
             Request::Call(invocation) if matches!(invocation.call, Call::Release { .. }) => {
                 Some((*process, *line, invocation.call.clone()))
             }
@@ -283,7 +285,9 @@ impl RecordConverter<'_> {
 
     /// Writes the initial value of each register before its first operation.
     fn initialise(&mut self, line: usize, call: &Call) -> Result<(), ReadError> {
-        let Some(initial) = self.options.initial else { return Ok(()) };
+        if self.options.initial.is_none() && !self.calls.dialect.deletes {
+            return Ok(());
+        }
         let keys: Vec<Key> = match call {
             Call::Read { key } | Call::Write { key, .. } | Call::Cas { key, .. } => vec![*key],
             Call::Txn { .. } if self.calls.dialect.lists => return Ok(()),
@@ -300,7 +304,10 @@ impl RecordConverter<'_> {
             if !self.initialised.insert(key) {
                 continue;
             }
-            let value = self.calls.names.initial_value(initial);
+            let value = match self.options.initial {
+                Some(initial) => self.calls.names.initial_value(initial),
+                None => self.calls.absent(),
+            };
             let value = value.map_err(|why| ReadError::Garbled { line, why })?;
             let (call, reply) = match call {
                 Call::Txn { .. } => {

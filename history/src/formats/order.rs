@@ -17,6 +17,10 @@ pub(super) struct IndexOrder {
 }
 
 impl IndexOrder {
+    /// The warning for a file in which each process counts its own `:index`.
+    pub const PER_PROCESS: &str =
+        "each process counts its own :index, so the order of the records is taken as the order of events";
+
     /// Checks the index of the next record, made by `process`.
     ///
     /// # Errors

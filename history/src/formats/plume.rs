@@ -47,6 +47,10 @@ pub(super) fn scan(
         let garbled = |why: String| ReadError::Garbled { line, why };
         let mop = RegisterMop::new(write, key, value).map_err(garbled)?;
         let before = open.get_mut(&session);
+        // The open transaction may continue after an aborted line, which has no effect and so can come first.
+        if number < 0 && before.is_some() {
+            return sessions.transaction(line, session, &[mop], false);
+        }
         if let Some(now) = before.filter(|now| now.number == number && number >= 0) {
             now.mops.push(mop);
             return Ok(());

@@ -39,6 +39,10 @@ pub(super) struct Record {
     start: Option<usize>,
     commit: Option<usize>,
     lease: Option<usize>,
+    /// When a log wrote the operation. It is only displayed, because threads log late.
+    logged: Option<usize>,
+    /// Whether the record has fields that Jepsen does not define.
+    pub has_others: bool,
 }
 
 impl Record {
@@ -60,7 +64,9 @@ impl Record {
                 b"start-ts" => record.start = Some(value),
                 b"commit-ts" => record.commit = Some(value),
                 b"lease-ms" => record.lease = Some(value),
-                _ => {}
+                b"logged-at" => record.logged = Some(value),
+                b"node" => {}
+                _ => record.has_others = true,
             }
         }
         record
@@ -106,6 +112,11 @@ impl Record {
     /// Whether the record belongs to the final phase of a test, after all changes.
     pub fn is_final(&self, tape: &Tape) -> bool {
         self.final_flag.is_some_and(|last| tape.node(last) == Node::Bool(true))
+    }
+
+    /// Returns when a log wrote the operation, in nanoseconds since 1970.
+    pub fn logged_time(&self, tape: &Tape) -> Option<i64> {
+        forms::integer(tape, self.logged?)
     }
 
     /// Returns the timestamps of the transaction, if the system reported them as numbers.

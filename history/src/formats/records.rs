@@ -7,9 +7,46 @@
 
 use super::ReadError;
 use super::lexer::{LexError, Node, Place, Syntax, Tape};
-use crate::jsonl::MAX_LINE_BYTES;
-use crate::pieces::ParsedPieces;
+use super::numbering::in_record;
+use crate::jsonl::{MAX_LINE_BYTES, Torn};
+use crate::pieces::{ParsedPieces, PieceSource};
 use std::io;
+
+/// Passes each record of a file to `receive`, with the line on which it begins. Returns the incomplete last record, if there
+/// is one.
+pub(super) fn each(
+    source: impl PieceSource,
+    syntax: Syntax,
+    mut receive: impl FnMut(usize, &Tape) -> Result<(), ReadError>,
+) -> Result<Option<Torn>, ReadError> {
+    let parse = |(): &mut (), text| Piece::parse(text, syntax);
+    source.parse(false, parse, |pieces| {
+        let mut records = Records::new(pieces, syntax);
+        // The number of records, and the line of the last one.
+        let (mut count, mut last) = (0, 0);
+        let end = loop {
+            let next = records.next().map_err(|error| match error {
+                ReadError::Garbled { line, .. } if line == last => in_record(count, error),
+                error => error,
+            });
+            match next? {
+                Ok((line, tape)) => {
+                    receive(line, tape)?;
+                    last = line;
+                }
+                Err(end) => break end,
+            }
+            count += 1;
+        };
+        match end {
+            FileEnd::Whole if count == 0 => {
+                Err(ReadError::Alien { found: "the file has no records".to_owned() })
+            }
+            FileEnd::Whole => Ok(None),
+            FileEnd::Torn { line, bytes } => Ok(Some(Torn { line, bytes })),
+        }
+    })
+}
 
 /// A piece of a file, with the maps in it that are probably records.
 #[derive(Default)]

@@ -1,10 +1,12 @@
 //! Converts the value of a completion into the reply to its call.
 
 use super::calls::{CallParser, Invocation, ParseResult, Request};
-use super::forms;
-use super::lexer::{Node, Tape};
+use super::lexer::{Node, Syntax, Tape};
+use super::names::NameKind;
 use super::record::{Record, natural};
+use super::{Naming, forms};
 use crate::{Call, Key, Mop, MopResult, NodeId, Reply, Value};
+use std::sync::Arc;
 
 /// The possible names of the field with a fencing token.
 const TOKENS: [&[u8]; 7] =
@@ -16,6 +18,14 @@ impl CallParser {
     /// # Errors
     /// If the value is no possible reply to the call.
     pub fn reply(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Reply> {
+        // EDN keeps the types of the client, so there it is the system that returned "1" for 1.
+        self.names.expect_any_type(self.syntax() == Syntax::Edn);
+        let reply = self.parse_reply(invocation, tape, record);
+        self.names.expect_any_type(false);
+        reply
+    }
+
+    fn parse_reply(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Reply> {
         let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
         let call = &invocation.call;
         let inner = if invocation.keyed && !matches!(call, Call::Cas { .. }) {
@@ -26,7 +36,10 @@ impl CallParser {
         Ok(match call {
             Call::Txn { .. } if invocation.echo => self.echoed(tape, value)?,
             Call::Txn { mops } => return self.txn_reply(mops, tape, record),
-            Call::Read { .. } => Reply::Read(self.register(tape, inner)?),
+            Call::Read { .. } => {
+                let seen = self.register(tape, inner)?;
+                Reply::Read(self.content(seen)?)
+            }
             Call::Dequeue { .. } | Call::NextId { .. } => {
                 Reply::Read(inner.map(|inner| self.value(tape, inner)).transpose()?.flatten())
             }
@@ -40,7 +53,8 @@ impl CallParser {
                 Reply::List(inner.map(|inner| self.values(tape, inner)).transpose()?.unwrap_or_default())
             }
             Call::Count { .. } => {
-                let count = inner.and_then(|inner| forms::integer(tape, inner));
+                // A counter that does not exist yet is 0.
+                let count = inner.map_or(Some(0), |inner| forms::integer(tape, inner));
                 Reply::Count(count.ok_or("the value of a counter must be a 64-bit integer")?)
             }
             Call::Contains { .. } => match inner.map(|inner| tape.node(inner)) {
@@ -85,6 +99,10 @@ impl CallParser {
         if self.dialect.zero_is_initial && tape.node(place) == Node::Int(0) {
             return Ok(None);
         }
+        // Many stores return the empty string for a key that they do not have.
+        if matches!(tape.node(place), Node::Text { start, end, .. } if start == end) {
+            return Ok(self.names.known_value(NameKind::Text, ""));
+        }
         self.value(tape, place)
     }
 
@@ -112,12 +130,24 @@ impl CallParser {
         if record.value.is_none_or(|value| tape.node(value) == Node::Nil) {
             return Ok(());
         }
+        // A completed transfer may describe its accounts, where the invocation named them.
+        let is_collection = |(_, field)| matches!(tape.node(field), Node::Items { .. } | Node::Map { .. });
+        if matches!(invocation.call, Call::Transfer { .. })
+            && record.value.is_some_and(|value| tape.pairs(value).any(is_collection))
+        {
+            return Ok(());
+        }
         match self.request(tape, record)? {
-            Request::Call(repeated) if repeated.call != invocation.call => {
-                Err(format!("the completion of {} names another call: {}", invocation.call, repeated.call))
-            }
+            Request::Call(repeated) if repeated.call != invocation.call => Err(self.last_error(|| {
+                format!("the completion of {} names another call: {}", invocation.call, repeated.call)
+            })),
             _ => Ok(()),
         }
+    }
+
+    /// Returns a message with the names of the file. It uses up the names, so reading must end with it.
+    fn last_error(&mut self, message: impl FnOnce() -> String) -> String {
+        Arc::new(Naming { names: std::mem::take(&mut self.names), ..Naming::default() }).scope(message)
     }
 
     /// Parses what was echoed: the value itself, or the field `echo` of the whole message.
@@ -130,13 +160,16 @@ impl CallParser {
 
     fn txn_reply(&mut self, mops: &[Mop], tape: &Tape, record: &Record) -> ParseResult<Reply> {
         let value = record.value.ok_or("the completion of the transaction has no :value")?;
+        let value = self.enter_txn(tape, value)?;
         let mut results = Vec::with_capacity(mops.len());
         let mut parts = tape.inside(value);
         for mop in mops {
             let at = parts.next().ok_or("the completion has fewer micro-operations than the invocation")?;
             let again = self.mop(tape, at)?;
             if again != *mop {
-                return Err(format!("the completion of {mop} names another micro-operation: {again}"));
+                return Err(self.last_error(|| {
+                    format!("the completion of {mop} names another micro-operation: {again}")
+                }));
             }
             let place = tape.inside(at).nth(if *mop == Mop::Poll { 1 } else { 2 });
             results.push(self.result(mop, tape, place)?);
@@ -174,7 +207,7 @@ impl CallParser {
     fn messages(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Vec<(Key, u64, Value)>> {
         let mut messages = Vec::new();
         for (log, list) in place.into_iter().flat_map(|place| tape.pairs(place)) {
-            let key = self.key(tape, log)?;
+            let key = self.log_key(tape, log)?;
             for message in tape.inside(list) {
                 let (offset, value) = tape.pair(message).ok_or("a message must be [offset value]")?;
                 let Node::Int(offset) = tape.node(offset) else {

@@ -1,5 +1,6 @@
 //! Explains violations of linearizability in sentences that name the operations involved.
 
+use crate::explanation::times::shown_times;
 use crate::explanation::{hints, phrase};
 use crate::objects::register::unique::{RegisterViolation, Zone};
 use crate::objects::violation::{ExplanationPart, ViolationKind};
@@ -86,20 +87,33 @@ impl<'h> OpExplainer<'h> {
     /// Describes an operation with its node, its events and its times.
     fn full(&self, op: &Op<'_>) -> String {
         let time = |at: usize| self.history.entries()[at].time;
-        let (from, began) = (EventNumber(op.invoked), time(op.invoked));
+        let (from, began) = (EventNumber(op.invoked), self.times(&[time(op.invoked)]));
         let when = match op.completed {
             Some(at) if op.outcome.is_unknown() => {
-                format!("event {from}, {began}, unknown since event {}, {}", EventNumber(at), time(at))
+                format!(
+                    "event {from}{began}, unknown since event {}{}",
+                    EventNumber(at),
+                    self.times(&[time(at)])
+                )
             }
-            Some(at) => format!("events {from} and {}, {began} to {}", EventNumber(at), time(at)),
-            None => format!("event {from}, {began}, never completed"),
+            Some(at) => {
+                format!("events {from} and {}{}", EventNumber(at), self.times(&[time(op.invoked), time(at)]))
+            }
+            None => format!("event {from}{began}, never completed"),
         };
         format!("{} ({when})", self.on(op))
+    }
+
+    fn times(&self, times: &[history::Time]) -> String {
+        self.history.entries().last().map_or_else(String::new, |last| shown_times(times, last.time))
     }
 
     /// Describes an event with its time.
     fn at(&self, event: u32) -> String {
         match self.history.entries().get(event as usize) {
+            Some(entry) if self.times(&[entry.time]).is_empty() => {
+                format!("event {}", EventNumber(event as usize))
+            }
             Some(entry) => format!("event {} ({})", EventNumber(event as usize), entry.time),
             None => "the end".to_owned(),
         }
@@ -140,9 +154,11 @@ impl<'h> OpExplainer<'h> {
             };
             let op = self.op(*event as u32);
             let value = saw(&op).flatten().filter(|_| !op.outcome.is_unknown())?;
-            // A failed write of the value is already part of the explanation.
-            let explains =
-                |write: &Op<'_>| written_value(write) == Some(value) && Some(write.invoked) < op.completed;
+            // A failed write of the value is already part of the explanation, but a failed compare-and-set is normal.
+            let explains = |write: &Op<'_>| {
+                let is_refused = write.outcome.is_fail() && matches!(write.call, Call::Cas { .. });
+                written_value(write) == Some(value) && Some(write.invoked) < op.completed && !is_refused
+            };
             let is_first = first.is_none_or(|first| op.invoked < first);
             (is_first && !changes().any(|write| explains(&write))).then_some(value)
         };

@@ -148,7 +148,9 @@ pub(super) enum Completeness {
 /// The fields of an operation. An error may follow the value.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LoggedOperation<'l> {
-    process: &'l [u8],
+    /// When the line was logged, in nanoseconds since 1970.
+    pub time: Option<i64>,
+    pub process: &'l [u8],
     /// The type of the operation, such as `:invoke`.
     pub kind: &'l [u8],
     /// The function, such as `:read`.
@@ -163,7 +165,7 @@ impl<'l> LoggedOperation<'l> {
         let (process, rest) = word(text);
         let (kind, rest) = word(rest);
         let (f, rest) = word(rest);
-        LoggedOperation { process, kind, f, value: rest.trim_ascii() }
+        LoggedOperation { time: None, process, kind, f, value: rest.trim_ascii() }
     }
 
     /// Whether the value has no meaning, because the operation failed or its outcome is unknown.
@@ -200,9 +202,11 @@ impl<'l> LoggedOperation<'l> {
     fn parse_form(&self, tape: &mut Tape, value: &[u8], error: Option<&[u8]>) -> Result<(), String> {
         let (process, kind, f) = (self.process, self.kind, self.f);
         let (name, error_text) = error.map_or_else(Default::default, |error| (&b" :error "[..], error));
+        let time = self.time.map(|time| format!(" :logged-at {time}")).unwrap_or_default();
         let parts = [
             b"{:process ",
             process,
+            time.as_bytes(),
             b" :type ",
             kind,
             b" :f ",
@@ -214,7 +218,9 @@ impl<'l> LoggedOperation<'l> {
             b"\n}",
         ];
         tape.parse_form_of(&parts, Syntax::Edn)?;
-        match tape.pairs(tape.root()).count() == 4 + usize::from(error.is_some()) {
+        match tape.pairs(tape.root()).count()
+            == 4 + usize::from(error.is_some()) + usize::from(self.time.is_some())
+        {
             true => Ok(()),
             false => Err("the value of the operation is not a single EDN value".to_owned()),
         }

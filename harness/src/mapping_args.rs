@@ -1,0 +1,60 @@
+//! The options of `tribunal check` that describe a mapping. They stand beside `CheckArgs`, whose fields are fixed.
+
+use crate::args::Args;
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
+use cluster::HarnessError;
+use history::formats::{Mapping, decode_text};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+// A doc comment here would replace the description of `check` in its help.
+#[derive(Debug, Default, clap::Args)]
+pub struct MappingArgs {
+    /// Say which field and which function means what, such as process=ClientId,function.Fetch=read (see
+    /// docs/reference/mapping.md) [default: guessed from the whole file]
+    #[arg(long, value_name = "NAME=VALUE,...")]
+    map: Vec<String>,
+    /// Read the entries of --map from this file, one on each line
+    #[arg(long, value_name = "FILE")]
+    map_file: Option<PathBuf>,
+}
+
+impl MappingArgs {
+    /// Returns the mapping of the file and the options.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or an entry is invalid.
+    pub fn read(&self) -> Result<Mapping, HarnessError> {
+        let mut mapping = Mapping::default();
+        if let Some(path) = &self.map_file {
+            let text =
+                std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| decode_text(&bytes));
+            let added = text.and_then(|text| mapping.add(&text));
+            added.map_err(|why| HarnessError::new(format!("read {}", path.display()), why))?;
+        }
+        for entries in &self.map {
+            mapping.add(entries).map_err(|why| HarnessError::new("use --map", why))?;
+        }
+        Ok(mapping)
+    }
+}
+
+/// Returns the whole command line of the program: that of [`Args`], and the options of `check` for a mapping.
+pub fn command() -> clap::Command {
+    Args::command().mut_subcommands(|command| match command.get_name() {
+        "check" => <MappingArgs as clap::Args>::augment_args(command),
+        _ => command,
+    })
+}
+
+/// Parses the words of a command line.
+///
+/// # Errors
+/// If they are invalid, or request help or the version.
+pub fn parse(
+    words: impl IntoIterator<Item = OsString>,
+) -> Result<(Args, MappingArgs, ArgMatches), clap::Error> {
+    let matches = command().try_get_matches_from(words)?;
+    let mapping = matches.subcommand_matches("check").map(MappingArgs::from_arg_matches).transpose()?;
+    Ok((Args::from_arg_matches(&matches)?, mapping.unwrap_or_default(), matches))
+}

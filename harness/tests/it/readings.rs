@@ -1,0 +1,226 @@
+//! `tribunal check` on histories as people write them: guesses, mappings, and refusals that name the remedy.
+
+use std::fs;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// Checks a file. The output must have each of `texts`, or lack it if it begins with `!`.
+#[track_caller]
+fn expect(file: impl AsRef<[u8]>, options: &str, code: i32, texts: &[&str]) {
+    let directory = TempDir::new().expect("a temporary directory can be made");
+    fs::write(directory.path().join("h"), file).expect("it can be written");
+    fs::write(directory.path().join("map"), "process = \"who\"\n[function]\nHOLE = \"read\"\n")
+        .expect("it can be written");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
+    command.args(["check", "h"]).args(options.split_whitespace()).current_dir(directory.path());
+    let output = command.output().expect("the program was built");
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(output.status.code(), Some(code), "{said}");
+    for text in texts {
+        assert!(
+            text.strip_prefix('!').map_or(said.contains(text), |text| !said.contains(text)),
+            "{text}: {said}"
+        );
+    }
+}
+
+/// Returns EDN for operations such as `1 read nil > 5; 0 write 6`, one after the other. The part after `>` ends the
+/// completion.
+fn edn(operations: &str) -> String {
+    let records = |operation: &str| {
+        let (call, result) =
+            operation.split_once('>').map_or((operation, None), |(call, result)| (call, Some(result)));
+        let [process, f, value] = call.trim().splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("{call}")
+        };
+        let record = |kind, value| format!("{{:process {process} :type :{kind} :f :{f} :value {value}}}\n");
+        record("invoke", value) + &record("ok", result.unwrap_or(value))
+    };
+    operations.split(';').map(records).collect()
+}
+
+#[test]
+fn the_kind_of_object_follows_from_the_whole_file() {
+    let counter = "0 read [:a nil]; 1 add [:a 3]; 0 read [:a nil] > [:a 3]";
+    expect(edn(counter), "", 0, &["counter"]);
+    expect(edn(&counter.replace("> [:a 3]", "> [:a 4]")), "", 1, &["out of bounds"]);
+    expect(edn("0 read nil; 1 add 3"), "--model counter", 0, &[]);
+    // More reads of nil than the reader buffers.
+    expect(edn(&format!("{}1 add 3; 0 read nil > 3", "0 read nil;".repeat(5_001))), "", 0, &["counter"]);
+    expect(edn("0 txn [[:r :x nil]] > [[:r :x 4]]"), "", 1, &["rw-register"]);
+    let store = r#"0 put "a"; 0 put "ab"; 1 get nil > "ab""#;
+    expect(edn(store), "", 0, &["register"]);
+    expect(edn(&format!(r#"{store}; 1 get nil > "a""#)), "", 1, &["stale"]);
+    expect(edn("0 publish 1; 0 publish 2; 1 fetch nil > [1]"), "--model queue", 1, &["lost"]);
+    let deleted = "0 read [1 nil]; 0 write [1 5]; 0 delete [1 nil]; 1 read [1 nil]";
+    expect(edn(deleted), "", 0, &[]);
+    expect(edn(&format!("{deleted} > [1 5]")), "", 1, &["stale"]);
+}
+
+#[test]
+fn each_key_around_a_transaction_has_its_own_registers() {
+    let writes = "0 txn [:a [[:w 1 5]]]; 0 txn [:b [[:w 1 6]]]; 1 txn [:a [[:r 1 nil]]]";
+    expect(edn(&format!("{writes} > [:a [[:r 1 5]]]")), "", 0, &["rw-register"]);
+    expect(edn(&format!("{writes} > [:a [[:r 1 6]]]")), "", 1, &[":a/1"]);
+}
+
+#[test]
+fn a_counter_with_final_reads_may_lag_before_them() {
+    let counter = |last| edn(&format!("0 add 2; 1 read nil > 0; 1 read nil > {last} :final? true"));
+    expect(counter(2), "", 0, &["guessed: --expect eventual"]);
+    expect(counter(2), "--expect all", 1, &[]);
+    expect(counter(1), "", 1, &[]);
+    expect(edn("0 add 2; 1 final-read nil > 2"), "", 0, &["function.final-read=read"]);
+}
+
+#[test]
+fn a_result_in_another_field_is_read_or_refused() {
+    let file = |fields: &str| edn(&format!("0 write 1; 0 write 2; 1 read nil > nil {fields}"));
+    expect(file(":output 2"), "", 0, &["result=output"]);
+    expect(file(":Result 1"), "", 1, &["stale"]);
+    expect(file(":response {:value 2}"), "", 0, &["result=response.value"]);
+    expect(file(":saw 2"), "", 254, &["--map result=saw"]);
+    expect(file(":saw 2"), "--map result=saw", 0, &[]);
+    expect(file(":saw 2"), "--map ignore=saw", 1, &[]);
+    expect(edn("0 write [:k 1]; 1 read [:k nil] > [:k nil] :result 1"), "", 0, &[]);
+    expect(edn("0 write 1; 0 cas [7 8] > [7 8] :result false; 1 read nil > 1"), "", 0, &[]);
+}
+
+#[test]
+fn times_that_contradict_the_file_are_never_passed_over() {
+    let record = |process, kind, f, value, time: &str| {
+        format!("{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value},{time}}}\n")
+    };
+    for time in ["\"time\":@", "\"timestamp\":\"2031-01-01T00:00:0@Z\"", "\"time\":0.00@"] {
+        let call = |process, f, value, start: &str, end: &str| {
+            record(process, "invoke", f, value, &time.replace('@', start))
+                + &record(process, "ok", f, value, &time.replace('@', end))
+        };
+        let stale =
+            call(0, "write", 1, "1", "2") + &call(0, "read", 1, "7", "8") + &call(1, "write", 2, "4", "5");
+        expect(&stale, "", 2, &["invalid with --map order=time, but valid with --map order=file"]);
+        expect(&stale, "--map order=time", 1, &["stale"]);
+        expect(&stale, "--map order=file", 0, &[]);
+        expect(call(0, "read", 1, "1", "9") + &call(1, "write", 1, "2", "3"), "", 0, &["contradicts"]);
+    }
+}
+
+#[test]
+fn a_refusal_shows_the_option_with_the_names_of_the_file() {
+    let table = "who,what,value,t0,t1\nann,LEGE,1,1,2\nann,LEGE,2,3,4\nbob,HOLE,1,5,6\n";
+    expect(table, "", 254, &["function=FIELD", "one of who, what, t0, t1"]);
+    let fields = "--map function=what,start=t0,end=t1";
+    expect(table, fields, 254, &["--map function.LEGE=MEANING,function.HOLE=MEANING"]);
+    expect(table, &format!("{fields} --map function.LEGE=write --map-file map"), 1, &["bob read 1", "(csv,"]);
+    expect(table, "--map key=row", 254, &["no record has a field \"row\""]);
+    expect("A:w1[0,1]", "--map key=row", 254, &["applies only to"]);
+    expect(edn(r#"0 write "up" > "down""#), "", 254, &["write k0 up names another call: write k0 down"]);
+}
+
+#[test]
+fn a_guess_is_never_the_cause_of_an_invalid_verdict() {
+    let table = "op,shelf,value,start,end\nwrite,a,1,1,2\nwrite,b,2,3,4\nread,a,1,5,6\n";
+    expect(table, "", 2, &["--map key=shelf"]);
+    expect(table, "--map key=shelf", 0, &[]);
+    expect(table, "--map ignore=shelf", 1, &[]);
+    let shelves = edn("0 write 1 :shelf 1; 0 write 2 :shelf 2; 0 read nil :shelf 1 > 1");
+    expect(&shelves, "", 2, &["--map key=shelf"]);
+    expect(&shelves, "--map key=shelf", 0, &[]);
+    expect(edn("0 write 1 :try 1; 0 write 2 :try 2; 0 read nil :try 3 > 1"), "", 1, &["stale"]);
+    let flagged = "op,key,value,start,end,ok,lost\nwrite,a,1,1,2,true,false\ncas,a,[1 2],3,4,false,true\nread,a,2,5,6,true,false\n";
+    expect(flagged, "", 2, &["--map error=lost"]);
+    expect(flagged, "--map error=lost", 0, &[]);
+    let wiped = edn("0 write 1; 0 wipe nil; 1 read nil");
+    expect(&wiped, "", 2, &["--map function.wipe=ignore"]);
+    expect(&wiped, "--map function.wipe=delete", 0, &[]);
+    expect(edn("0 write 1; 0 compact nil; 1 read nil > 1"), "", 0, &["left out: 2 records"]);
+    let cut = "{:process 9 :type :ok :f :write :value 3}\n";
+    expect(cut.to_owned() + &edn("0 write 4; 0 read nil > 3"), "", 1, &["excerpt", "stale"]);
+    expect(cut.to_owned() + &edn("0 read nil > 2"), "", 2, &["before the excerpt"]);
+}
+
+#[test]
+fn only_what_says_done_is_ok() {
+    for (column, cell, code) in [
+        ("error", "", 1),
+        ("error", "reset", 0),
+        ("ok", "true", 1),
+        ("ok", "false", 0),
+        ("status", "timeout", 0),
+        ("result", "ErrWrongLeader", 0),
+    ] {
+        let fine = match column {
+            "ok" => "true",
+            "status" => "OK",
+            _ => "",
+        };
+        let table = format!(
+            "op,value,start,end,{column}\nwrite,1,1,2,{fine}\nwrite,2,3,4,{cell}\nread,1,5,6,{fine}\n"
+        );
+        expect(&table, "", code, &[]);
+        expect(table.replace("read,1", "read,2"), "", 0, &[]);
+    }
+}
+
+#[test]
+fn requests_of_etcd_are_operations_on_registers() {
+    let record = |client, time: u32, input: &str, output: &str| {
+        let end = time + 1;
+        format!(
+            r#"{{"ClientId":{client},"Input":{{"LeaseGrant":null,{input}}},"Call":{time},"Output":{{{output}}},"Return":{end}}}"#
+        )
+    };
+    let value = |value| format!(r#""Key":"k","Value":{{"Value":"{value}","Hash":0}}"#);
+    let put = |time, new, error| {
+        let input = format!(
+            r#""Txn":{{"OperationsOnSuccess":[{{"Type":"put-operation","Put":{{{}}}}}]}}"#,
+            value(new)
+        );
+        record(1, time, &input, &format!(r#""Txn":{{"Failure":false,"Results":[{{}}]}},"Error":"{error}""#))
+    };
+    let get = record(
+        2,
+        9,
+        r#""Range":{"Start":"k","End":"","Revision":0}"#,
+        &format!(r#""Range":{{"KVs":[{{{}}}]}}"#, value(1)),
+    );
+    expect(put(1, 1, "") + &put(5, 2, "") + &get, "", 1, &["stale", "revisions"]);
+    expect(put(1, 1, "") + &put(5, 2, "deadline exceeded") + &get, "", 0, &[]);
+    expect(get, "", 2, &["only one client"]);
+}
+
+#[test]
+fn what_a_system_returns_may_differ_from_what_was_sent() {
+    let strings = edn(r#"0 add 1; 1 read nil > ["1"]"#);
+    expect(&strings, "", 1, &["lost", "digits=numbers"]);
+    expect(&strings, "--map digits=numbers", 0, &[]);
+    let log = r#"0 send [[:send "4" 1]] > [[:send "4" [0 1]]]; 1 assign [4]; 1 poll [[:poll]] > [[:poll {"4" [[0 1]]}]]"#;
+    expect(edn(log), "", 0, &[]);
+    let bank =
+        "0 read nil > {1 5, 2 5}; 0 transfer {:from 1 :to 2 :amount 1} > {:from [1 4] :to [2 6] :amount 1}";
+    expect(edn(bank), "", 0, &[]);
+    expect("w(7,1,0,3)\nw(8,5,0,-1)\nw(9,1,0,3)\nr(7,1,1,4)\nr(9,1,1,4)\n", "", 0, &[]);
+}
+
+#[test]
+fn explanations_show_only_what_the_file_has() {
+    let stale = edn("0 write 1; 0 write 2; 0 read nil > 1");
+    expect(stale.replace(":process 0", ""), "", 1, &["!nil", "!0.000s"]);
+    expect(edn("0 txn [[:r 1 nil]] > [[:r 1 [2]]]"), "", 1, &["!0.000s"]);
+    expect(stale.to_uppercase().replace('}', " :index 0}").replace("NIL", "nil"), "", 1, &["stale"]);
+    expect(edn("0 add 1; 0 read nil > [1 2 3 4 5 6]"), "", 1, &["--explain DIR", "!verdict.json"]);
+    let refused =
+        "{:process 1 :type :invoke :f :cas :value [1 2]}{:process 1 :type :fail :f :cas :value [1 2]}";
+    expect(refused.to_owned() + &edn("0 read nil > 2; 0 write 2"), "", 1, &["--initial 2"]);
+    let lines = [":invoke :read nil", ":ok :read 1"].iter().zip([1, 4]);
+    let log = lines.map(|(line, second)| {
+        format!("INFO [2031-01-01 10:00:0{second},500] worker 0 - jepsen.util 0 {line}\n")
+    });
+    expect(log.collect::<String>(), "", 1, &["3.000s"]);
+}
+
+#[test]
+fn the_time_budget_limits_reading() {
+    expect(edn("0 write 1") + &" ".repeat(18 << 20), "--time-budget 1ms", 2, &["reading it takes longer"]);
+}

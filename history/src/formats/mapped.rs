@@ -1,0 +1,139 @@
+//! Gives meaning to records of any shape, by a [`Mapping`] that is completed from the whole file.
+//!
+//! The records are kept in a [`Sheet`]. [`fields`] decides which field has which role, [`meaning`] what each record says,
+//! and [`timeline`] pairs and orders the records. The result are records of Jepsen, which are converted like any others.
+
+mod envelopes;
+mod etcd;
+mod fields;
+mod meaning;
+mod sheet;
+mod timeline;
+mod values;
+
+use super::jepsen::RecordConverter;
+use super::lexer::Tape;
+use super::numbering::LabelUnit;
+use super::vocabulary::{KEPT_FIELDS, Role};
+use super::{Interpreted, Mapping, OtherReading, ReadError, mapping, times};
+use crate::jsonl::Torn;
+use fields::Fields;
+use meaning::Entry;
+pub(super) use sheet::Sheet;
+use std::fmt::Write;
+use timeline::{Step, Timeline};
+use values::Values;
+
+/// What the user must know about how a file was read.
+#[derive(Debug, Default)]
+struct Notes {
+    /// The entries of the mapping that were guessed.
+    entries: Vec<String>,
+    warnings: Vec<String>,
+    /// The guesses that may cause an anomaly.
+    guesses: Vec<String>,
+    other: Option<OtherReading>,
+    is_excerpt: bool,
+}
+
+/// Returns the error for a file that needs more entries in its mapping.
+fn unclear(why: String) -> ReadError {
+    ReadError::Alien { found: format!("{why} (see docs/reference/mapping.md)") }
+}
+
+/// Passes the operations of a sheet to `converter`. `torn` is the incomplete last record of the file.
+pub(super) fn convert(
+    sheet: &Sheet,
+    mapping: &Mapping,
+    mut converter: RecordConverter<'_>,
+    torn: Option<Torn>,
+) -> Result<Interpreted, ReadError> {
+    if sheet.rows.is_empty() && torn.is_some() {
+        return converter.finish(torn);
+    }
+    let mut notes = Notes::default();
+    sheet.etcd.report(&mut notes);
+    let fields = Fields::choose(sheet, mapping, &mut notes)?;
+    let (entries, skipped) = meaning::entries(&fields, mapping, &mut notes)?;
+    let timeline = Timeline::of(&entries, &fields, mapping, &mut notes)?;
+    let values = Values::new(&fields, &timeline.operations, &mut notes)?;
+    let unit = label_unit(&entries, sheet);
+    let all_times = || timeline.steps.iter().filter_map(|step| step.time);
+    let bounds = [all_times().min(), all_times().max()].map(Option::unwrap_or_default);
+    let has_fractions = all_times().any(|time| time % times::ONE != 0);
+    let time = |step: &Step| step.time.map(|time| times::nanoseconds(time, bounds, has_fractions));
+    let mut tape = Tape::default();
+    for is_survey in [true, false] {
+        for step in &timeline.steps {
+            let (line, text) = record(step, &timeline, &values, unit, time(step));
+            tape.parse_form(text.as_bytes(), sheet.syntax).map_err(|why| ReadError::Garbled { line, why })?;
+            if is_survey { converter.survey(&tape) } else { converter.read(line, &tape)? }
+        }
+        if is_survey {
+            converter.begin_mapped(unit)?;
+        }
+        if mapping.digits_are_numbers == Some(false) {
+            converter.calls.names.allow_lost_types();
+        }
+    }
+    let mut read = converter.finish(torn)?;
+    let guessed =
+        (!notes.entries.is_empty()).then(|| format!("guessed: {}", mapping::option(&notes.entries)));
+    read.scanned
+        .warnings
+        .splice(0..0, guessed.into_iter().chain(notes.warnings).chain(notes.guesses.clone()));
+    read.scanned.skipped += skipped;
+    Ok(Interpreted { guesses: notes.guesses, other: notes.other, is_excerpt: notes.is_excerpt, ..read })
+}
+
+/// Returns what identifies a record for the user.
+fn label_unit(entries: &[Entry<'_>], sheet: &Sheet) -> LabelUnit {
+    if entries.iter().all(|entry| entry.index >= Some(0)) && entries.is_sorted_by(|a, b| a.index < b.index) {
+        LabelUnit::Index
+    } else if sheet.rows.is_sorted_by(|a, b| a.line < b.line || a.number == b.number) {
+        LabelUnit::Line
+    } else {
+        LabelUnit::Record
+    }
+}
+
+/// Returns the line of a step, and the text of its record of Jepsen. With quoted names it is both EDN and JSON for the lexer.
+fn record(
+    step: &Step,
+    timeline: &Timeline<'_>,
+    values: &Values<'_>,
+    unit: LabelUnit,
+    time: Option<i64>,
+) -> (usize, String) {
+    let operation = &timeline.operations[step.operation];
+    let entry = if step.is_call { operation.first } else { operation.done.unwrap_or(operation.first) };
+    let (row, fields) = (entry.row, values.fields);
+    let label = match unit {
+        LabelUnit::Index => entry.index.unwrap_or_default() as usize,
+        LabelUnit::Line => row.line,
+        _ => row.number,
+    };
+    let (kind, value) =
+        if step.is_call { ("invoke", values.argument(operation)) } else { values.outcome(operation) };
+    let mut text = format!(r#"{{"index" {label} "type" "{kind}" "f" "{}""#, operation.first.function);
+    let time = time.map(|time| time.to_string());
+    let named = [
+        ("process", operation.process.as_deref()),
+        ("key", operation.cell(fields, Role::Key)),
+        ("value", value.as_deref()),
+        ("error", fields.cell(row, Role::Error)),
+        ("time", time.as_deref()),
+        ("final?", entry.is_final.then_some("true")),
+    ];
+    let kept =
+        KEPT_FIELDS.iter().map(|name| (*name, fields.sheet.column(name).and_then(|column| row.cell(column))));
+    for (name, cell) in named.into_iter().chain(kept) {
+        if let Some(cell) = cell {
+            let _ = write!(text, " \"{name}\" {cell}");
+        }
+    }
+    (row.line, text + "}")
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,142 @@
+//! The preset for `operations.json` of etcd's robustness tests: Porcupine's operations, with requests of etcd inside.
+//!
+//! Each request becomes the reads, writes and deletions of single keys that it shows. They are checked as registers. That
+//! finds fewer anomalies than etcd's own model, which also knows revisions, but none that is not there.
+
+use super::super::lexer::{Node, Tape};
+use super::Notes;
+use super::envelopes::field;
+use std::collections::BTreeSet;
+
+/// What the file has shown so far.
+#[derive(Debug, Default)]
+pub(super) struct Etcd {
+    clients: BTreeSet<Vec<u8>>,
+}
+
+/// The operations of one request, as flat records.
+struct Request<'t> {
+    tape: &'t Tape,
+    start: Vec<u8>,
+    end: Vec<u8>,
+    is_unknown: bool,
+    operations: Vec<Vec<u8>>,
+}
+
+fn path(tape: &Tape, at: usize, path: &str) -> Option<usize> {
+    path.split('.').try_fold(at, |at, name| field(tape, at, name))
+}
+
+fn text(tape: &Tape, at: Option<usize>) -> Vec<u8> {
+    let mut text = Vec::new();
+    match at {
+        Some(at) => tape.write(at, &mut text, &|_, _| None),
+        None => text.extend(b"nil"),
+    }
+    text
+}
+
+/// Whether a field has another value than the zero of its type in Go.
+fn is_set(tape: &Tape, at: usize, name: &str) -> bool {
+    let is_zero =
+        |at| matches!(tape.node(at), Node::Int(0) | Node::Bool(false)) || tape.word(at) == Some(b"");
+    path(tape, at, name).is_some_and(|at| !is_zero(at))
+}
+
+impl Etcd {
+    /// Returns the operations in the record at `at`; `None` if it is no request of etcd.
+    pub fn operations(&mut self, tape: &Tape, at: usize) -> Option<Vec<Vec<u8>>> {
+        let (input, output) = (field(tape, at, "Input")?, field(tape, at, "Output")?);
+        tape.pairs(input).find(|(name, _)| tape.word(*name) == Some(b"LeaseGrant"))?;
+        self.clients.insert(text(tape, field(tape, at, "ClientId")));
+        let (start, end) = (text(tape, field(tape, at, "Call")), text(tape, field(tape, at, "Return")));
+        let is_unknown = ["Error", "ClientError", "Persisted", "PartialResponse"]
+            .iter()
+            .any(|name| is_set(tape, output, name));
+        let mut request = Request { tape, start, end, is_unknown, operations: Vec::new() };
+        if let Some(range) = field(tape, input, "Range") {
+            request.range(range, field(tape, output, "Range"));
+        }
+        let results: Vec<usize> =
+            path(tape, output, "Txn.Results").into_iter().flat_map(|all| tape.inside(all)).collect();
+        for (branch, is_failure) in [("Txn.OperationsOnSuccess", false), ("Txn.OperationsOnFailure", true)] {
+            if is_unknown || is_failure == is_set(tape, output, "Txn.Failure") {
+                let parts = path(tape, input, branch).into_iter().flat_map(|all| tape.inside(all));
+                parts.enumerate().for_each(|(number, part)| request.part(part, results.get(number).copied()));
+            }
+        }
+        Some(request.operations)
+    }
+
+    /// Says what is not checked, if the file is one of etcd.
+    pub fn report(&self, notes: &mut Notes) {
+        if !self.clients.is_empty() {
+            let why = "requests of etcd are checked as reads, writes and deletions of single keys; revisions, conditions, \
+                       leases and the atomicity of transactions are not checked";
+            notes.warnings.push(why.to_owned());
+        }
+        if self.clients.len() == 1 {
+            let why = "the file has the requests of only one client of etcd: check those of all clients together, with \
+                       `cat client-*/operations.json | tribunal check -`";
+            notes.guesses.push(why.to_owned());
+        }
+    }
+}
+
+impl Request<'_> {
+    fn part(&mut self, part: usize, result: Option<usize>) {
+        let tape = self.tape;
+        let at = |name| path(tape, part, name);
+        match (at("Type").and_then(|kind| tape.word(kind)), at("Range")) {
+            (Some(b"range-operation"), Some(range)) => self.range(range, result),
+            (Some(b"put-operation"), _) => {
+                self.add("write", at("Put.Key"), at("Put.Value"), self.is_unknown);
+                // The end of the lease deletes the key, at any later time.
+                if is_set(tape, part, "Put.LeaseID") {
+                    self.add("delete", at("Put.Key"), None, true);
+                }
+            }
+            (Some(b"delete-operation"), _) => self.add("delete", at("Delete.Key"), None, self.is_unknown),
+            _ => {}
+        }
+    }
+
+    fn range(&mut self, range: usize, result: Option<usize>) {
+        let tape = self.tape;
+        // A read of an old revision says nothing about the present value.
+        let Some(result) = result.filter(|_| !self.is_unknown && !is_set(tape, range, "Revision")) else {
+            return;
+        };
+        let found: Vec<usize> =
+            field(tape, result, "KVs").into_iter().flat_map(|all| tape.inside(all)).collect();
+        if found.is_empty() && !is_set(tape, range, "End") && is_set(tape, range, "Start") {
+            self.add("read", field(tape, range, "Start"), None, false);
+        }
+        found
+            .into_iter()
+            .for_each(|pair| self.add("read", field(tape, pair, "Key"), field(tape, pair, "Value"), false));
+    }
+
+    fn add(&mut self, function: &str, key: Option<usize>, value: Option<usize>, is_unknown: bool) {
+        let tape = self.tape;
+        // A long value is recorded as its hash.
+        let value = value.map(|value| {
+            if is_set(tape, value, "Hash") { value } else { field(tape, value, "Value").unwrap_or(value) }
+        });
+        let kind = if is_unknown { "info" } else { "ok" };
+        let head = format!(r#"{{"type" "{kind}" "f" "{function}" "key" "#);
+        let (key, value) = (text(tape, key), text(tape, value));
+        let parts = [
+            head.as_bytes(),
+            &key,
+            b" \"value\" ",
+            &value,
+            b" \"start\" ",
+            &self.start,
+            b" \"end\" ",
+            &self.end,
+            b"}",
+        ];
+        self.operations.push(parts.concat());
+    }
+}

@@ -1,0 +1,232 @@
+//! Decides which field has which role: by the user's mapping, or else by its name and its values.
+
+use super::super::mapping::{option, quoted};
+use super::super::vocabulary::{self, KEPT_FIELDS, Kind, Role};
+use super::super::{Mapping, ReadError, times};
+use super::meaning::Entry;
+use super::sheet::{Row, Sheet, word};
+use super::{Notes, unclear};
+use rustc_hash::FxHashSet;
+use std::collections::BTreeMap;
+
+/// The number of fields that a message lists.
+const SHOWN_FIELDS: usize = 20;
+
+/// The columns of each role.
+pub(super) struct Fields<'s> {
+    pub sheet: &'s Sheet,
+    columns: BTreeMap<Role, Vec<usize>>,
+    ignored: Vec<usize>,
+    /// The roles that the user named.
+    given: Vec<Role>,
+}
+
+/// Whether the field `path` is inside the field `outer`.
+fn is_inside(path: &str, outer: &str) -> bool {
+    path.strip_prefix(outer).is_some_and(|rest| rest.starts_with('.'))
+}
+
+impl<'s> Fields<'s> {
+    /// Chooses the columns of all roles.
+    ///
+    /// # Errors
+    /// If the mapping names a field that no record has.
+    pub fn choose(sheet: &'s Sheet, mapping: &Mapping, notes: &mut Notes) -> Result<Fields<'s>, ReadError> {
+        let given = mapping.fields.keys().copied().collect();
+        let mut fields = Fields { sheet, columns: BTreeMap::new(), ignored: Vec::new(), given };
+        for (role, names) in &mapping.fields {
+            let columns = names.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
+            fields.columns.insert(*role, columns);
+        }
+        fields.ignored = mapping.ignored.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
+        for role in Role::ALL.into_iter().filter(|role| !mapping.fields.contains_key(role)) {
+            let free = (0..sheet.columns.len()).filter(|column| !fields.is_used(*column));
+            let mut ranked: Vec<_> = free
+                .filter_map(|column| Some((vocabulary::rank(&sheet.columns[column], role)?, column)))
+                .collect();
+            ranked.sort_unstable();
+            if let Some((_, column)) =
+                ranked.into_iter().find(|(_, column)| fields.fits(*column, role, mapping))
+            {
+                fields.columns.insert(role, vec![column]);
+                if sheet.columns[column] != role.field() || role == Role::Result {
+                    notes.entries.push(fields.entry(role, column));
+                }
+            }
+        }
+        Ok(fields)
+    }
+
+    /// Returns the column that the user names. Case and punctuation matter only if several columns fit.
+    fn find(&self, name: &str) -> Result<usize, ReadError> {
+        let columns = &self.sheet.columns;
+        let alike = || columns.iter().position(|path| vocabulary::plain(path) == vocabulary::plain(name));
+        self.sheet.column(name).or_else(alike).ok_or_else(|| {
+            unclear(format!("no record has a field {name:?}; the fields are {}", self.list(0..columns.len())))
+        })
+    }
+
+    /// Whether the values of a column suit a role.
+    fn fits(&self, column: usize, role: Role, mapping: &Mapping) -> bool {
+        let (sheet, path) = (self.sheet, &self.sheet.columns[column]);
+        let words = || sheet.cells(column).map(word);
+        let is_kind = |word: &str| mapping.kinds.contains_key(word) || vocabulary::kind(word).is_some();
+        let is_function =
+            |word: &str| mapping.functions.contains_key(word) || vocabulary::function(word).is_some();
+        let has_role = |inner: &String| {
+            is_inside(inner, path) && Role::ALL.iter().any(|role| vocabulary::rank(inner, *role).is_some())
+        };
+        match role {
+            Role::Error => true,
+            _ if sheet.columns.iter().any(has_role) => false,
+            // Reads may return the words true and false.
+            Role::Type if vocabulary::rank(path, Role::Result).is_some() => {
+                words().all(is_kind)
+                    && words()
+                        .any(|word| !matches!(vocabulary::kind(word), Some(Kind::Refused)) && word != "true")
+            }
+            // Where `kind` is a number, it is that of a span.
+            Role::Type if path == "kind" => words().any(is_kind),
+            Role::Type => words().any(is_kind) || !words().any(is_function),
+            Role::Function if matches!(&*vocabulary::plain(path), "name" | "type" | "kind") => {
+                words().any(is_function)
+            }
+            Role::Result if vocabulary::rank(path, Role::End).is_some() => {
+                !words().all(|word| times::parse(word).is_some())
+                    || sheet.cells(column).count() < sheet.rows.len() / 2
+                    || !sheet
+                        .columns
+                        .iter()
+                        .any(|other| matches!(&*vocabulary::plain(other), "call" | "invoke" | "invocation"))
+            }
+            Role::Start | Role::End | Role::Time => words().any(|word| times::parse(word).is_some()),
+            _ => true,
+        }
+    }
+
+    fn is_used(&self, column: usize) -> bool {
+        let path = &self.sheet.columns[column];
+        let covers = |other: &usize| *other == column || is_inside(path, &self.sheet.columns[*other]);
+        self.columns.values().flatten().chain(&self.ignored).any(covers)
+            || KEPT_FIELDS.contains(&path.as_str())
+    }
+
+    /// Returns the columns without a role that could matter.
+    pub fn unused(&self) -> impl Iterator<Item = usize> {
+        let columns = &self.sheet.columns;
+        (0..columns.len()).filter(|column| {
+            let path = &columns[*column];
+            !self.is_used(*column)
+                && !vocabulary::is_incidental(path)
+                && !columns.iter().any(|inner| is_inside(inner, path))
+        })
+    }
+
+    /// Notes the fields without a role that could name the object or the outcome of an operation: those with values that
+    /// differ and repeat, or that only some records have.
+    pub fn note_unused(&self, entries: &[Entry<'_>], notes: &mut Notes) {
+        let could_matter = |column: &usize| {
+            [true, false].into_iter().any(|is_call| {
+                let rows = || entries.iter().filter(move |entry| (entry.kind == Kind::Invoke) == is_call);
+                let cells: Vec<&str> = rows().filter_map(|entry| entry.row.cell(*column)).collect();
+                let different = cells.iter().collect::<FxHashSet<_>>().len();
+                (1..rows().count()).contains(&cells.len()) || (2..cells.len()).contains(&different)
+            })
+        };
+        self.note(self.unused().filter(could_matter).take(SHOWN_FIELDS).collect(), notes);
+    }
+
+    /// Notes the fields that could name the object in records of Jepsen, which often have more fields: those that every
+    /// invocation has, and whose values repeat and change within a process.
+    pub fn note_possible_keys(&self, entries: &[Entry<'_>], notes: &mut Notes) {
+        let calls = || entries.iter().filter(|entry| entry.kind == Kind::Invoke);
+        let names_object = |entry: &Entry<'_>| {
+            self.cell(entry.row, Role::Value).is_some_and(|value| value.ends_with("nil]"))
+        };
+        if self.has(Role::Key) || calls().any(|entry| entry.function == "txn" || names_object(entry)) {
+            return;
+        }
+        let could_be_key = |column: &usize| {
+            let cell = |entry: &Entry<'_>| {
+                entry.row.cell(*column).is_some_and(|cell| !matches!(cell, "true" | "false"))
+            };
+            let values: FxHashSet<_> = calls().map(|entry| entry.row.cell(*column)).collect();
+            let pairs: FxHashSet<_> = calls().map(|entry| (entry.client, entry.row.cell(*column))).collect();
+            let clients: FxHashSet<_> = calls().map(|entry| entry.client).collect();
+            calls().all(cell) && values.len() < calls().count() && clients.len() < pairs.len()
+        };
+        self.note(self.unused().filter(could_be_key).take(SHOWN_FIELDS).collect(), notes);
+    }
+
+    fn note(&self, unused: Vec<usize>, notes: &mut Notes) {
+        let Some(first) = unused.first() else { return };
+        let ignore: Vec<String> =
+            unused.iter().map(|column| format!("ignore={}", quoted(&self.sheet.columns[*column]))).collect();
+        let is_flag = |column: &usize| self.sheet.cells(*column).all(|cell| matches!(cell, "true" | "false"));
+        let vacant = [Role::Key, Role::Type].into_iter().find(|role| !self.has(*role));
+        let vacant = vacant.or(unused.iter().any(is_flag).then_some(Role::Error));
+        let fields = self.list(unused.iter().copied());
+        match vacant {
+            Some(role) => notes.guesses.push(format!(
+                "fields without a role: {fields}; give them one, as in {}, or add {}",
+                option(&[self.entry(role, *first)]),
+                option(&ignore)
+            )),
+            None => notes.warnings.push(format!("fields without a role: {fields}")),
+        }
+    }
+
+    /// Returns the error for a file in which no field has these roles, with an option that the user completes.
+    pub fn missing(&self, why: &str, roles: &[Role]) -> ReadError {
+        unclear(format!("{why}: {}", self.advice(roles)))
+    }
+
+    /// Returns the advice to name the fields of these roles.
+    pub fn advice(&self, roles: &[Role]) -> String {
+        let known = self
+            .columns
+            .iter()
+            .flat_map(|(role, columns)| columns.iter().map(|column| self.entry(*role, *column)));
+        let open = roles.iter().filter(|role| !self.has(**role)).map(|role| format!("{}=FIELD", role.name()));
+        let option = option(&known.chain(open).collect::<Vec<_>>());
+        let free = self.list((0..self.sheet.columns.len()).filter(|column| !self.is_used(*column)));
+        let choice = if free.is_empty() {
+            "the records need more fields".to_owned()
+        } else {
+            format!("FIELD is one of {free}")
+        };
+        format!("say which field means what with {option}; {choice}")
+    }
+
+    /// Returns the entry of a mapping that gives a role to a column.
+    pub fn entry(&self, role: Role, column: usize) -> String {
+        format!("{}={}", role.name(), quoted(&self.sheet.columns[column]))
+    }
+
+    fn list(&self, columns: impl Iterator<Item = usize>) -> String {
+        columns
+            .take(SHOWN_FIELDS)
+            .map(|column| quoted(&self.sheet.columns[column]))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
+    pub fn has(&self, role: Role) -> bool {
+        self.columns.contains_key(&role)
+    }
+
+    /// Whether the user named the field of a role.
+    pub fn is_given(&self, role: Role) -> bool {
+        self.given.contains(&role)
+    }
+
+    /// Returns the path of the first field of a role.
+    pub fn path(&self, role: Role) -> Option<&'s str> {
+        Some(&self.sheet.columns[*self.columns.get(&role)?.first()?])
+    }
+
+    /// Returns the cell of a row that has this role.
+    pub fn cell<'r>(&self, row: &'r Row, role: Role) -> Option<&'r str> {
+        self.columns.get(&role)?.iter().find_map(|column| row.cell(*column))
+    }
+}

@@ -1,0 +1,145 @@
+//! Every way to write the same operations must give the same history.
+
+use crate::formats::{Format, Mapping, Options, Reader, is_table};
+use crate::jsonl::ReadError;
+use crate::{Call, History, Outcome, Reply, Rng};
+
+fn read(file: &[u8]) -> Result<History, ReadError> {
+    let mut reader = Reader::new(Format::detect(file).unwrap_or(Format::Json), Options::default());
+    (reader.is_table, reader.mapping) = (is_table(file), Some(Mapping::default()));
+    let mut history = History::new();
+    reader.scan(file, |line, entry| {
+        history.push(entry.time, entry.event).map_err(|source| ReadError::Malformed { line, source })
+    })?;
+    Ok(history)
+}
+
+/// An operation on the key 7. Its value identifies it.
+#[derive(Debug, Clone, Copy)]
+struct Span {
+    client: u64,
+    is_write: bool,
+    value: i64,
+    start: u64,
+    end: u64,
+}
+
+/// Returns operations of three clients, with so few different times that many coincide.
+fn spans(rng: &mut Rng) -> Vec<Span> {
+    let mut free = [1; 3];
+    let span = |value| {
+        let client = rng.below(3);
+        let start = free[client as usize] + rng.below(2);
+        free[client as usize] = start + rng.below(3);
+        Span { client, is_write: rng.below(2) == 0, value, start, end: free[client as usize] }
+    };
+    (1..=12).map(span).collect()
+}
+
+/// Returns the operations in the notations of several tools.
+fn files(spans: &[Span]) -> Vec<String> {
+    let each = |write: &dyn Fn(Span, &str) -> String| -> String {
+        spans.iter().map(|span| write(*span, if span.is_write { "Put" } else { "Get" })).collect()
+    };
+    let porcupine = each(&|Span { client, is_write, value, start, end }, f| {
+        let (input, output) = if is_write { (value, 0) } else { (0, value) };
+        format!(
+            r#"{{"ClientId":{client},"Input":{{"Op":"{f}","Key":7,"Value":{input}}},"Call":{start},"Output":{{"Value":{output}}},"Return":{end}}}"#
+        )
+    });
+    let excel = each(&|Span { client, value, start, end, .. }, f| {
+        format!("\"t;{client}\";{f};7;{value};2031-01-02 03:04:{start:02},5;2031-01-02 03:04:{end:02},5\r\n")
+    });
+    let events = each(&|Span { client, value, start, end, .. }, f| {
+        format!("{start}.25\t{client}\tCALL\t{f}\t7\t{value}\n{end}.25\t{client}\tRETURN\t\t\\N\t{value}\n")
+    });
+    let spans = each(&|Span { client, value, start, end, .. }, f| {
+        let attribute = |key, value: i64| format!(r#"{{"key":"{key}","value":{{"intValue":{value}}}}}"#);
+        let all =
+            [attribute("thread.id", client as i64), attribute("kv.key", 7), attribute("kv.value", value)]
+                .join(",");
+        format!(
+            r#"{{"spanId":"a{value}","name":"kv.Store/{f}","kind":3,"startTimeUnixNano":"{start}","endTimeUnixNano":"{end}","attributes":[{all}],"status":{{"code":1}}}},"#
+        )
+    });
+    vec![
+        porcupine,
+        format!("sep=;\r\nThread;Operation;Key;Value;Started at;Finished at\r\n{excel}"),
+        format!("ts\tclient_id\tevent\top\tkey\tval\n{events}"),
+        format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{spans}]}}]}}]}}"#),
+    ]
+}
+
+#[test]
+fn an_operation_precedes_those_that_begin_later_and_no_others_of_other_clients() {
+    for seed in 0..40 {
+        let spans = spans(&mut Rng::new(seed));
+        for file in files(&spans) {
+            let history = read(file.as_bytes()).unwrap_or_else(|error| panic!("{file}: {error}"));
+            let found = history.ops().map(|op| match (op.call, op.outcome) {
+                (Call::Write { value, .. }, Outcome::Ok(_)) => (true, value.0, op),
+                (Call::Read { .. }, Outcome::Ok(Reply::Read(Some(value)))) => (false, value.0, op),
+                other => panic!("{file}: {other:?}"),
+            });
+            let found: Vec<_> =
+                found.map(|(is_write, value, op)| (is_write, spans[value as usize - 1], op)).collect();
+            assert_eq!(found.len(), spans.len(), "{file}");
+            for (is_write, one, first) in &found {
+                assert!(*is_write == one.is_write && first.call.key().unwrap().0 == 7, "{file}");
+                for (_, other, second) in &found {
+                    let precedes = first.completed.unwrap() < second.invoked;
+                    let may_precede =
+                        one.end < other.start || one.client == other.client && one.value < other.value;
+                    assert!(
+                        if precedes { may_precede } else { one.end >= other.start },
+                        "{one:?} {other:?}: {file}"
+                    );
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn damaged_files_are_read_or_refused_with_a_short_message() {
+    let (mut accepted, mut refused) = (0, 0);
+    for seed in 0..150 {
+        let mut rng = Rng::new(seed);
+        for file in files(&spans(&mut rng)[..3]) {
+            let mut bytes = file.into_bytes();
+            for _ in 0..=rng.below(3) {
+                let at = rng.below(bytes.len() as u64) as usize;
+                match rng.below(3) {
+                    0 => bytes[at] = rng.bits() as u8,
+                    1 => bytes.insert(at, b"[]{}\"\\#:;,-\n\t9."[rng.below(15) as usize]),
+                    _ => drop(bytes.remove(at)),
+                }
+            }
+            match read(&bytes) {
+                Ok(_) => accepted += 1,
+                Err(error) => {
+                    refused += 1;
+                    assert!(error.to_string().len() < 1_000, "{error}");
+                }
+            }
+        }
+    }
+    assert!(accepted > 50 && refused > 50, "{accepted} accepted, {refused} refused");
+}
+
+#[test]
+fn cells_may_have_quotes_line_ends_and_collections() {
+    for list in ["\"[1, 2]\"", "\"{1,2}\"", "[1 2]", "\"(1,\n2)\""] {
+        let file = format!(
+            ",process,type,f,value,error\n0,0,invoke,add,1.0,\n1,0,info,add,1.0,\"a \"\"b\"\",\nc\"\n\
+             2,1,:invoke,:read,NULL,\n3,1,:ok,:read,{list},\n"
+        );
+        let history = read(file.as_bytes()).unwrap_or_else(|error| panic!("{file}: {error}"));
+        assert_eq!(crate::formats::tests::shown(&history), "p0:add k0 1[0,?]; p1:r k0 {1,2}[2,3]");
+        assert!(history.ops().next().unwrap().outcome.to_string().ends_with("a \"b\",\nc"));
+    }
+    for (row, why) in [("0,invoke,add,1,2\n", "5 cells"), ("0,invoke,add,\"1\n", "not closed")] {
+        let error = read(format!("process,type,f,value\n{row}").as_bytes()).unwrap_err().to_string();
+        assert!(error.starts_with("line 2") && error.contains(why), "{error}");
+    }
+}

@@ -1,0 +1,240 @@
+//! Composes the argument, the outcome and the result of an operation from its fields.
+
+use super::super::ReadError;
+use super::super::lexer::Tape;
+use super::super::mapping::{option, quoted};
+use super::super::vocabulary::{self, Kind, Role};
+use super::fields::Fields;
+use super::sheet::word;
+use super::timeline::Operation;
+use super::{Notes, unclear};
+use std::borrow::Cow;
+
+/// How the values of one file are written.
+pub(super) struct Values<'f> {
+    pub fields: &'f Fields<'f>,
+    /// Whether values name their object, as in `[key value]`.
+    is_keyed: bool,
+}
+
+type Cell<'c> = Option<Cow<'c, str>>;
+
+/// Whether an error is one: programs without null write the zero of a type instead.
+fn is_error(cell: &str) -> bool {
+    let is_success = cell != "true" && vocabulary::kind(word(cell)) == Some(Kind::Ok);
+    !is_success && !matches!(word(cell), "" | "0" | "false" | "{}" | "[]" | "<nil>")
+}
+
+impl<'f> Values<'f> {
+    /// Examines the values of all operations.
+    ///
+    /// # Errors
+    /// If reads have no results, but a field without a role may hold them.
+    pub fn new(
+        fields: &'f Fields<'f>,
+        operations: &[Operation<'_>],
+        notes: &mut Notes,
+    ) -> Result<Values<'f>, ReadError> {
+        let mut values = Values { fields, is_keyed: false };
+        let is_write = |operation: &&Operation<'_>| {
+            matches!(operation.first.function, "write" | "put" | "add" | "append")
+        };
+        let mut written =
+            operations.iter().filter(is_write).filter_map(|write| write.cell(fields, Role::Value)).peekable();
+        values.is_keyed = !fields.has(Role::Key)
+            && written.peek().is_some()
+            && written.all(|value| values.pair(value).is_some());
+        let is_read = |operation: &&Operation<'_>| {
+            vocabulary::has_no_argument(operation.first.function) && values.kind(operation) == Kind::Ok
+        };
+        let reads = || operations.iter().filter(is_read);
+        let is_nil = |result: Cell<'_>| result.is_none_or(|result| result.ends_with(" nil]"));
+        if reads().all(|read| is_nil(values.result(read))) {
+            let is_result = |column: &usize| {
+                reads().any(|read| read.done.is_some_and(|done| done.row.cell(*column).is_some()))
+                    && !reads().any(|read| read.has_call() && read.first.row.cell(*column).is_some())
+            };
+            if let Some(column) = fields.unused().find(is_result) {
+                let name = quoted(&fields.sheet.columns[column]);
+                let (result, ignore) =
+                    (option(&[fields.entry(Role::Result, column)]), option(&[format!("ignore={name}")]));
+                return Err(unclear(format!(
+                    "no read has a value, but reads have the field {name:?}: add {result} if it is their result, or else {ignore}"
+                )));
+            }
+        }
+        let differs = |read: &Operation<'_>| {
+            let result = read.done.and_then(|done| fields.cell(done.row, Role::Result));
+            result.zip(values.returned(read)).is_some_and(|(result, value)| result != value)
+        };
+        if let Some(path) =
+            fields.path(Role::Result).filter(|_| !fields.is_given(Role::Result) && reads().any(differs))
+        {
+            let (result, ignore) = (
+                option(&[format!("result={}", quoted(path))]),
+                option(&[format!("ignore={}", quoted(path))]),
+            );
+            notes.guesses.push(format!("reads have both a value and a different {path:?}, and the value counts: add {result} or {ignore}"));
+        }
+        let unclear = operations.iter().filter(|operation| values.has_unclear_result(operation)).count();
+        if unclear > 0 {
+            notes.warnings.push(format!("{unclear} changes have a result that does not say whether they succeeded, and count as unknown"));
+        }
+        Ok(values)
+    }
+
+    /// Returns the two items of a cell, if it is a pair.
+    fn pair(&self, cell: &str) -> Option<[String; 2]> {
+        let mut tape = Tape::default();
+        cell.starts_with('[').then(|| tape.parse_form(cell.as_bytes(), self.fields.sheet.syntax).ok())??;
+        let text = |at| {
+            let mut text = Vec::new();
+            tape.write(at, &mut text, &|_, _| None);
+            String::from_utf8_lossy(&text).into_owned()
+        };
+        tape.pair(tape.root()).map(|(first, second)| [text(first), text(second)])
+    }
+
+    /// Returns the object that the argument of a read names: `[key nil]`, or the key alone if writes have pairs.
+    fn read_key(&self, operation: &Operation<'_>) -> Option<String> {
+        let argument = self.fields.cell(operation.first.row, Role::Value)?;
+        match self.pair(argument) {
+            Some([key, value]) => (value == "nil" || self.is_keyed && !operation.has_call()).then_some(key),
+            None => self.is_keyed.then(|| argument.to_owned()),
+        }
+    }
+
+    /// Returns the value of the invocation.
+    pub fn argument<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
+        let cell = |role| self.fields.cell(operation.first.row, role);
+        let (value, from, to) = (cell(Role::Value), cell(Role::From), cell(Role::To));
+        match (operation.first.function, from, to) {
+            ("cas", from, to)
+                if from.is_some()
+                    || to.is_some()
+                    || value.is_some_and(|value| !value.starts_with('[')) && self.fields.has(Role::From) =>
+            {
+                let from = from.or(value.filter(|_| to.is_some() && !self.fields.has(Role::From)));
+                Some(
+                    format!("[{} {}]", from.filter(|from| *from != "\"\"").unwrap_or("nil"), to.or(value)?)
+                        .into(),
+                )
+            }
+            ("transfer", Some(from), Some(to)) => {
+                Some(format!(r#"{{"from" {from} "to" {to} "amount" {}}}"#, value?).into())
+            }
+            ("delete", ..) if self.fields.has(Role::Key) && value == Some("\"\"") => None,
+            (function, ..)
+                if vocabulary::has_no_argument(function)
+                    && !value.is_some_and(|value| value.contains("[[")) =>
+            {
+                // A register with versions is read as `[key [nil nil]]`.
+                let placeholder =
+                    value.filter(|value| value.ends_with("nil nil]") || value.ends_with("nil nil]]"));
+                placeholder
+                    .map(Cow::Borrowed)
+                    .or_else(|| Some(format!("[{} nil]", self.read_key(operation)?).into()))
+            }
+            ("txn", ..) => value.or(cell(Role::Result)).map(Cow::Borrowed),
+            _ => value.or(to).map(Cow::Borrowed),
+        }
+    }
+
+    /// Returns the value of a completion, unless it only repeats that of the invocation.
+    fn returned<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
+        let value = self.fields.cell(operation.done?.row, Role::Value);
+        value.filter(|_| value != self.fields.cell(operation.first.row, Role::Value))
+    }
+
+    /// Returns the result of an operation that has one.
+    fn result<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
+        let cell = |role| self.fields.cell(operation.done?.row, role);
+        let is_missing = cell(Role::Found).is_some_and(|found| matches!(word(found), "false" | "f" | "0"));
+        // Where one record has both, its value is the argument.
+        let is_argument =
+            !operation.has_call() && self.fields.has(Role::Result) && operation.first.function != "txn";
+        let result = match cell(Role::Result) {
+            _ if is_missing => None,
+            Some(result) if self.fields.is_given(Role::Result) || self.returned(operation).is_none() => {
+                Some(result)
+            }
+            None if is_argument
+                && !self.is_keyed
+                && self.fields.has(Role::Start)
+                && cell(Role::Value).is_some_and(|value| matches!(value, "0" | "\"\"")) =>
+            {
+                None
+            }
+            _ => return cell(Role::Value).map(Cow::Borrowed),
+        };
+        let key = self.read_key(operation).filter(|_| vocabulary::has_no_argument(operation.first.function));
+        match key
+            .filter(|key| result.and_then(|result| self.pair(result)).is_none_or(|[first, _]| first != *key))
+        {
+            Some(key) => Some(format!("[{key} {}]", result.unwrap_or("nil")).into()),
+            None => result.map(Cow::Borrowed),
+        }
+    }
+
+    /// Returns the result of a change, which says at most whether it succeeded.
+    fn verdict<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
+        let result = self.fields.cell(operation.done?.row, Role::Result)?;
+        let is_echo =
+            || operation.cell(self.fields, Role::Value) == Some(result) && operation.first.function != "cas";
+        (!vocabulary::has_result(operation.first.function) && !word(result).is_empty() && !is_echo())
+            .then_some(result)
+    }
+
+    /// Whether a change has a result that is not known to mean success, and no type that says so.
+    fn has_unclear_result(&self, operation: &Operation<'_>) -> bool {
+        let is_unclear = |result: &str| {
+            let is_word = result.starts_with(['"', ':']);
+            vocabulary::kind(word(result)).is_none() && (is_word || operation.first.function == "cas")
+        };
+        operation.done.is_some_and(|done| done.kind == Kind::Return)
+            && self.verdict(operation).is_some_and(is_unclear)
+    }
+
+    /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a failure.
+    fn kind(&self, operation: &Operation<'_>) -> Kind {
+        let Some(done) = operation.done else { return Kind::Info };
+        let has_error = self.fields.cell(done.row, Role::Error).is_some_and(is_error);
+        let said = self.verdict(operation).and_then(|result| vocabulary::kind(word(result)));
+        let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(|found| word(found) == "false");
+        let kind = match (done.kind, said) {
+            (Kind::Return | Kind::Refused, _) if has_error => Kind::Info,
+            (Kind::Return, _) if self.has_unclear_result(operation) => Kind::Info,
+            (Kind::Ok | Kind::Return, Some(kind @ (Kind::Fail | Kind::Info | Kind::Refused))) => kind,
+            (Kind::Return, _) if is_missing && operation.first.function == "cas" => Kind::Info,
+            (Kind::Return, _) => Kind::Ok,
+            (kind, _) => kind,
+        };
+        match kind {
+            Kind::Refused
+                if matches!(operation.first.function, "cas" | "acquire" | "lock" | "release" | "unlock") =>
+            {
+                Kind::Fail
+            }
+            Kind::Refused => Kind::Info,
+            kind => kind,
+        }
+    }
+
+    /// Returns the type and the value of the completion.
+    pub fn outcome<'c>(&self, operation: &Operation<'c>) -> (&'static str, Cell<'c>) {
+        let function = operation.first.function;
+        let cell = |role| self.fields.cell(operation.done?.row, role);
+        let is_composed =
+            self.argument(operation).as_deref() != self.fields.cell(operation.first.row, Role::Value);
+        let value = cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed);
+        match self.kind(operation) {
+            Kind::Ok if vocabulary::has_result(function) => ("ok", self.result(operation)),
+            Kind::Ok if matches!(function, "acquire" | "lock") => {
+                ("ok", cell(Role::Result).map(Cow::Borrowed).or(value))
+            }
+            Kind::Ok => ("ok", value),
+            Kind::Fail => ("fail", value),
+            _ => ("info", value),
+        }
+    }
+}
