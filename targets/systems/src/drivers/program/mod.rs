@@ -33,10 +33,10 @@ impl ClientProgram {
 
     fn pool(&self, node: NodeId) -> Arc<Pool> {
         let mut pools = self.pools.lock().unwrap_or_else(PoisonError::into_inner);
-        let pool = pools.entry(node).or_insert_with(Pool::start);
+        let pool = pools.entry(node).or_insert_with(Pool::open);
         // A cluster that is started again has another runtime.
         if pool.is_closed() {
-            *pool = Pool::start();
+            *pool = Pool::open();
         }
         Arc::clone(pool)
     }

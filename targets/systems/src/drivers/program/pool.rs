@@ -48,7 +48,7 @@ impl Drop for OnDrop {
 
 impl Pool {
     /// Creates an empty pool. Its programs end with the current runtime.
-    pub fn start() -> Arc<Pool> {
+    pub fn open() -> Arc<Pool> {
         let pool = Arc::<Pool>::default();
         let close = OnDrop(Arc::clone(&pool), |programs| {
             programs.is_closed = true;
