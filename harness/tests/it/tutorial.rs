@@ -83,8 +83,8 @@ fn the_first_chapters_show_what_the_program_prints() {
 }
 
 #[test]
-#[ignore = "real: needs time for shrinking"]
-fn the_chapter_on_shrinking_shows_what_the_program_prints() {
+#[ignore = "soak: shrinks for two minutes"]
+fn soak_the_chapter_on_shrinking_shows_what_the_program_prints() {
     follow(&["docs/tutorial/shrink.md"]);
 }
 

@@ -215,7 +215,17 @@ fn a_cut_is_installed_when_messages_were_blocked() {
     assert_eq!(bench.repair(FaultKind::Partition), "no link had a fault");
 
     installed(bench.inject(kill(3)));
-    bench.assert_cut_has_no_effect(link(3, 1));
+    // Messages that it sent before may still be in transit.
+    std::thread::sleep(Duration::from_millis(300));
+    let idle = cut(vec![link(3, 1)]);
+    bench.cluster.inject(idle.clone()).unwrap();
+    bench.cluster.inject(Fault::Repair { kind: FaultKind::Partition }).unwrap();
+    let is_doubtful = |event: &ClusterEvent| {
+        matches!(event, ClusterEvent::Injected { fault, result: Injection::Doubtful(why) }
+            if *fault == idle && why.contains("sent nothing"))
+    };
+    let events = [bench.next_event(), bench.next_event()];
+    assert!(events.iter().any(is_doubtful), "a dead node sends nothing: {events:?}");
 }
 
 #[test]

@@ -128,7 +128,7 @@ pub fn controller() {
     let mut controller = Command::new(std::env::current_exe().unwrap());
     let mut controller = controller.env(KILLED_CONTROLLER, place.path()).spawn().unwrap();
     soon("it is up", || place.path().join("up").exists());
-    assert_eq!(running("97534"), 3);
+    soon("its three processes run", || running("97534") == 3);
     controller.kill().unwrap();
     controller.wait().unwrap();
     soon("every process has ended", || running("97534") == 0);

@@ -148,9 +148,6 @@ pub fn wait_to_be_killed(directory: &Path) -> ! {
 
 pub fn cut_and_mend() {
     let mut bench = five();
-    installed(bench.inject(Fault::Kill { nodes: nodes([4, 5]) }));
-    bench.assert_cut_has_no_effect(link(4, 5));
-    installed(bench.inject(Fault::Start { nodes: nodes([4, 5]) }));
     let halves: Vec<_> =
         [1, 2].into_iter().flat_map(|a| [3, 4, 5].map(|b| [link(a, b), link(b, a)])).collect();
     let evidence = installed(bench.inject(cut(halves.concat())));

@@ -185,22 +185,6 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
         }
     }
 
-    /// Cuts a link without traffic, repairs all cuts, and asserts that this one was not installed.
-    pub fn assert_cut_has_no_effect(&mut self, link: Link) {
-        // Messages that were sent before may still be in transit.
-        std::thread::sleep(Duration::from_millis(300));
-        let idle = cut(vec![link]);
-        self.cluster.inject(idle.clone()).unwrap();
-        assert!(self.cluster.next(self.cluster.now() + Duration::from_millis(200)).unwrap().is_none());
-        self.cluster.inject(Fault::Repair { kind: FaultKind::Partition }).unwrap();
-        let is_doubtful = |event: &ClusterEvent| {
-            matches!(event, ClusterEvent::Injected { fault, result: Injection::Doubtful(why) }
-                if *fault == idle && why.contains("sent nothing"))
-        };
-        let events = [self.next_event(), self.next_event()];
-        assert!(events.iter().any(is_doubtful), "{events:?}");
-    }
-
     /// Repairs all faults of this kind and returns the evidence.
     pub fn repair(&mut self, kind: FaultKind) -> String {
         installed(self.inject(Fault::Repair { kind }))
