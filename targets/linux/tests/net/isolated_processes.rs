@@ -128,10 +128,15 @@ pub fn controller() {
     let mut controller = Command::new(std::env::current_exe().unwrap());
     let mut controller = controller.env(KILLED_CONTROLLER, place.path()).spawn().unwrap();
     soon("it is up", || place.path().join("up").exists());
-    soon("its three processes run", || running("97534") == 3);
+    soon("its three processes run", || running(&sleep_of(controller.id())) == 3);
     controller.kill().unwrap();
     controller.wait().unwrap();
-    soon("every process has ended", || running("97534") == 0);
+    soon("every process has ended", || running(&sleep_of(controller.id())) == 0);
+}
+
+/// Returns the argument of `sleep` by which the processes of this controller differ from those of other tests.
+fn sleep_of(controller: u32) -> String {
+    format!("97534.{controller}")
 }
 
 /// Runs in the subprocess that the test before starts and kills.
@@ -139,15 +144,16 @@ pub fn wait_to_be_killed(directory: &Path) {
     let mut network = VirtualNetwork::build(3, 7).unwrap();
     let pairs = network.pairs();
     network.cut(&pairs).unwrap();
+    let seconds = sleep_of(std::process::id());
     thread::scope(|scope| {
         for machine in network.machines() {
             scope.spawn(|| {
-                IsolatedProcess::start(shell("exec setsid sleep 97534"), "n7", &machine.network)
+                IsolatedProcess::start(shell(&format!("exec setsid sleep {seconds}")), "n7", &machine.network)
                     .unwrap()
                     .wait()
             });
         }
-        soon("three sleepers", || running("97534") == 3);
+        soon("three sleepers", || running(&seconds) == 3);
         fs::write(directory.join("up"), "").unwrap();
         thread::sleep(Duration::from_secs(60));
     });
