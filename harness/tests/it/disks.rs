@@ -309,6 +309,26 @@ fn a_node_exits_on_disk_errors_and_restarts_after_the_repair() {
 
 #[test]
 #[ignore = "real: needs root and FUSE"]
+fn a_node_that_exits_after_the_repair_of_its_disk_is_started_by_the_next_repair() {
+    let (mut test_cluster, nodes) = (TestCluster::new(None), vec![NodeId(3)]);
+    test_cluster.installed(Fault::Kill { nodes: nodes.clone() });
+    let started = test_cluster.installed(Fault::Start { nodes: nodes.clone() });
+    let pid = started
+        .strip_prefix("n3, process ")
+        .and_then(|rest| rest.split(',').next()?.parse().ok())
+        .expect("it names the process");
+    test_cluster.inject(Fault::Sicken { nodes, illness: DiskFault::SlowSyncs { delay_ms: 1 } });
+    test_cluster.installed(Fault::Repair { kind: FaultKind::Disk });
+    nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid), nix::sys::signal::SIGKILL).expect("it runs");
+    let exit = test_cluster.cluster.next(test_cluster.cluster.now() + Duration::from_secs(30));
+    assert!(matches!(exit, Ok(Some(ClusterEvent::Exited { node: NodeId(3), .. }))), "{exit:?}");
+    let repaired = test_cluster.installed(Fault::Repair { kind: FaultKind::Disk });
+    assert!(repaired.contains("n3, process") && repaired.contains("serves"), "{repaired}");
+    test_cluster.end();
+}
+
+#[test]
+#[ignore = "real: needs root and FUSE"]
 fn a_flipped_bit_is_detected_and_lost_data_is_replicated_again() {
     let mut test_cluster = TestCluster::new(None);
     test_cluster.write_for(Duration::from_millis(600));

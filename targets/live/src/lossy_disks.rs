@@ -24,6 +24,8 @@ struct Mounted {
     lossy: BTreeSet<NodeId>,
     /// The disks that had a fault since the last repair.
     faulty: BTreeSet<NodeId>,
+    /// The nodes with disks that had a fault and were repaired.
+    repaired: BTreeSet<NodeId>,
     /// Decides what each power cut loses.
     rng: Rng,
 }
@@ -33,7 +35,12 @@ impl LossyDisks {
     pub fn new(control: Arc<dyn NodeControl>, rng: Rng) -> LossyDisks {
         LossyDisks {
             control,
-            mounted: Mutex::new(Mounted { lossy: BTreeSet::new(), faulty: BTreeSet::new(), rng }),
+            mounted: Mutex::new(Mounted {
+                lossy: BTreeSet::new(),
+                faulty: BTreeSet::new(),
+                repaired: BTreeSet::new(),
+                rng,
+            }),
         }
     }
 
@@ -96,6 +103,13 @@ impl LossyDisks {
             (node, repaired)
         };
         faulty.into_iter().map(repair).collect()
+    }
+
+    /// Records that the disks of these nodes were repaired, and returns all nodes for which that was ever so.
+    pub fn record_repaired(&self, nodes: &[NodeId]) -> BTreeSet<NodeId> {
+        let mut mounted = self.mounted();
+        mounted.repaired.extend(nodes);
+        mounted.repaired.clone()
     }
 
     fn mounted(&self) -> MutexGuard<'_, Mounted> {

@@ -155,6 +155,8 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
         (true, false) => Vec::new(),
     };
     let mut stopped = cluster.members_where(|state| !state.runs() && !state.killed);
-    stopped.retain(|node| repaired.contains(node));
+    // A node may exit because of an I/O error only after the repair of its disk. Then the next repair has to start it.
+    let ever_repaired = cluster.lossy_disks.record_repaired(&repaired);
+    stopped.retain(|node| ever_repaired.contains(node));
     processes::start_after_repair(cluster, stopped, seen, doubts).await
 }
