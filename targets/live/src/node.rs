@@ -263,7 +263,7 @@ impl Node {
         if let Some(why) = &lost {
             tracing::warn!("{}, process {pid}: {why}", self.id());
         }
-        let (mut ended, mut expected) = (None, false);
+        let (mut ended, last_line) = (None, self.last_log_line());
         // Reaped under the lock. Signals are sent under the same lock, so the PID cannot have been reused.
         self.state.send_modify(|state| {
             if lost.is_none() {
@@ -275,19 +275,20 @@ impl Node {
             // It may have crashed just before it was killed: then it is an unexpected exit. If the connection to its
             // host was lost, it ended because of the harness.
             let by_request = |end| was_killed(end) || state.terminated && exited_on_sigterm(end);
-            expected = lost.is_some() || state.killed && ended.is_none_or(by_request);
+            let expected = lost.is_some() || state.killed && ended.is_none_or(by_request);
             let ProcessState { refuses_starts, killed, .. } = *state;
             *state = ProcessState { refuses_starts, killed, exit_status: ended, ..ProcessState::default() };
             self.hosts.set_peer_address(self.id(), None);
+            // Reported under the lock as well, so that the exit comes before the result of any fault that observes it.
+            if !expected {
+                let (how, mut transition) = (describe_exit(state, &last_line), self.transition());
+                match transition.kind {
+                    None => self.report_exit(how),
+                    Some(_) => transition.exit = Some(how),
+                }
+            }
         });
         sender.send_replace(ended);
-        if !expected {
-            let (how, mut transition) = (self.exit_summary(), self.transition());
-            match transition.kind {
-                None => self.report_exit(how),
-                Some(_) => transition.exit = Some(how),
-            }
-        }
     }
 
     /// Reports that the node's process exited although nothing had stopped it.
@@ -591,16 +592,13 @@ impl Node {
         }
     }
 
-    /// Describes the exit of its last process, with the last line of its log. The text is written into histories, and
-    /// checkers read it.
     fn exit_summary(&self) -> String {
-        let last_line = self.log_tail(1).pop().unwrap_or_else(|| "none".to_owned());
-        let end = self.state(|state| match (state.exit_status, &state.process) {
-            (Some(ended), _) => ended.to_string(),
-            (None, Some(_)) => "it runs".to_owned(),
-            (None, None) => "its exit status is unknown".to_owned(),
-        });
-        format!("{end}; last log line: {last_line}")
+        let last_line = self.last_log_line();
+        self.state(|state| describe_exit(state, &last_line))
+    }
+
+    fn last_log_line(&self) -> String {
+        self.log_tail(1).pop().unwrap_or_else(|| "none".to_owned())
     }
 
     /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB are searched.
@@ -614,6 +612,17 @@ impl Node {
             .map(|line| (*line).to_owned())
             .collect()
     }
+}
+
+/// Describes the exit of a node's last process, with the last line of its log. The text is written into histories, and checkers
+/// read it.
+fn describe_exit(state: &ProcessState, last_line: &str) -> String {
+    let end = match (state.exit_status, &state.process) {
+        (Some(ended), _) => ended.to_string(),
+        (None, Some(_)) => "it runs".to_owned(),
+        (None, None) => "its exit status is unknown".to_owned(),
+    };
+    format!("{end}; last log line: {last_line}")
 }
 
 /// Whether a process ended by SIGKILL.
