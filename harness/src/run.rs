@@ -91,6 +91,10 @@ pub struct Run<'r, W: Write> {
     succeeded: BTreeMap<CallKind, bool>,
     /// The faults that the cluster has skipped since the plan was last followed.
     skipped: Vec<Fault>,
+    /// The nodes that had a disk fault. They may exit because of it even after its repair.
+    faulty_disks: BTreeSet<NodeId>,
+    /// Whether the last repairs have begun.
+    is_healed: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -152,6 +156,8 @@ impl<'r, W: Write> Run<'r, W> {
             extension: None,
             succeeded: BTreeMap::new(),
             skipped: Vec::new(),
+            faulty_disks: BTreeSet::new(),
+            is_healed: false,
         })
     }
 
@@ -381,6 +387,9 @@ impl<'r, W: Write> Run<'r, W> {
     fn inject_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
         self.record(Event::Inject(Box::new(fault.clone())))?;
         self.injected_kinds.insert(fault.kind());
+        if let Fault::Sicken { nodes, .. } = &fault {
+            self.faulty_disks.extend(nodes);
+        }
         self.injecting += 1;
         self.actions.push(Action::Fault(fault));
         Ok(())
@@ -434,12 +443,23 @@ impl<'r, W: Write> Run<'r, W> {
                 }
                 self.record(Event::Injected { fault: Box::new(fault), result: Box::new(result) })
             }
-            ClusterEvent::Exited { node, how } => self.record(Event::Died { node, how }),
+            ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
             ClusterEvent::Violated(violation) => {
                 self.violated = true;
                 self.record(Event::Violated(Box::new(violation)))
             }
         }
+    }
+
+    /// Records an exit. After the last repairs, nothing else would start a node that exits late because of an I/O error, so the
+    /// repair of disks is repeated, once for each such node.
+    fn handle_exit(&mut self, node: NodeId, how: String) -> Result<(), HarnessError> {
+        self.record(Event::Died { node, how })?;
+        if self.is_healed && self.faulty_disks.remove(&node) {
+            self.inject_fault(Fault::Repair { kind: FaultKind::Disk })?;
+            self.execute_actions()?;
+        }
+        Ok(())
     }
 
     fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
@@ -459,6 +479,7 @@ impl<'r, W: Write> Run<'r, W> {
 
     /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has one.
     fn heal(&mut self) -> Result<(), HarnessError> {
+        self.is_healed = true;
         for kind in self.injected_kinds.clone() {
             self.inject_fault(Fault::Repair { kind })?;
         }

@@ -1,7 +1,9 @@
 //! Every operation, fault and repair is recorded before it is executed, and everything recorded is executed.
 
 use cluster::{Abilities, Cluster, ClusterEvent, HarnessError};
-use history::{Call, Event, Evidence, Fault, Injection, NodeId, Outcome, ProcessId, Reply, Rng, Time, jsonl};
+use history::{
+    Call, Event, Evidence, Fault, FaultKind, Injection, NodeId, Outcome, ProcessId, Reply, Rng, Time, jsonl,
+};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;
@@ -104,7 +106,16 @@ impl Cluster for MockCluster {
             return Err(HarnessError::new(format!("inject {fault}"), "the injector is gone"));
         }
         let result = Injection::Installed(Evidence("seen".to_owned()));
+        let repairs_disks = fault == Fault::Repair { kind: FaultKind::Disk };
         self.arrivals.push_back(ClusterEvent::Injected { fault, result });
+        // The nodes notice the errors of their disks only after the repair, and again after every start.
+        for earlier in self.made.iter().filter(|_| repairs_disks) {
+            if let Fault::Sicken { nodes, .. } = earlier {
+                let exit =
+                    |node: &NodeId| ClusterEvent::Exited { node: *node, how: "exit status: 74".to_owned() };
+                self.arrivals.extend(nodes.iter().map(exit));
+            }
+        }
         Ok(())
     }
 
@@ -123,6 +134,16 @@ impl Cluster for MockCluster {
 
 /// Runs partitions, kills and pauses on a [`MockCluster`].
 fn run_on_mock(room: Option<usize>, fails: fn(&Fault) -> bool) -> (MockCluster, RunSummary, Vec<Fault>) {
+    let plan = r#"[[500000000, {"pause": "one"}], [1000000000, {"partition": "halves"}],
+        [1000000001, {"kill": "one"}], [2000000000, {"repair": "partition"}], [3000000000, {"partition": "halves"}]]"#;
+    follow_on_mock(plan, room, fails)
+}
+
+fn follow_on_mock(
+    plan: &str,
+    room: Option<usize>,
+    fails: fn(&Fault) -> bool,
+) -> (MockCluster, RunSummary, Vec<Fault>) {
     let journal = Journal { room, ..Journal::default() };
     let (made, arrivals) = (Vec::new(), VecDeque::new());
     let mut mock =
@@ -140,8 +161,6 @@ fn run_on_mock(room: Option<usize>, fails: fn(&Fault) -> bool) -> (MockCluster, 
         finale: second,
         healing: true,
     };
-    let plan = r#"[[500000000, {"pause": "one"}], [1000000000, {"partition": "halves"}],
-        [1000000001, {"kill": "one"}], [2000000000, {"repair": "partition"}], [3000000000, {"partition": "halves"}]]"#;
     let plan = serde_json::from_str(plan).expect("it is a plan");
     let (mut on_progress, stop) = (|_: Time, _: &tribunal::tally::Tally| {}, AtomicBool::new(false));
     let sink = journal.clone();
@@ -207,4 +226,13 @@ fn with_a_full_disk_only_repairs_are_executed() {
     assert!(!injected.is_empty() && injected.len() < 4, "{injected:?}");
     assert!(repairs(&repaired).contains(&"pause".to_owned()), "{repaired:?}");
     assert_eq!(mock.unwritten, repaired.len(), "only repairs are executed without a record");
+}
+
+#[test]
+fn a_node_that_exits_after_the_last_repair_of_its_disk_is_started_once_more() {
+    let plan = r#"[[500000000, {"fault": {"sicken": {"nodes": [2], "illness": "write_errors"}}}]]"#;
+    let (mock, summary, written) = follow_on_mock(plan, None, |_| false);
+    assert_eq!((summary.end_reason, mock.unwritten), (EndReason::Complete, 0));
+    assert_eq!(repairs(&written), ["disk", "disk"]);
+    assert_eq!(written, mock.made);
 }
