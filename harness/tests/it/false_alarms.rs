@@ -137,12 +137,12 @@ fn link_faults_that_meet_no_traffic_of_the_system_are_not_installed() {
     run(&["init", project.to_str().unwrap()], store.path());
     fs::write(project.join("kv.py"), LONER).unwrap();
     let plan = store.path().join("plan.json");
-    // A new interface reports its multicast groups for a while.
-    let steps = r#"[[2.5, {"partition": "halves"}], [3.2, {"repair": "partition"}],
-        [3.4, {"packets": {"of": "all", "trouble": {"delay_ms": 5}}}]]"#;
+    // At this time the kernels of the nodes still report their multicast groups.
+    let steps = r#"[[0, {"partition": "halves"}], [0.6, {"repair": "partition"}],
+        [0.6, {"packets": {"of": "all", "trouble": {"delay_ms": 5}}}]]"#;
     fs::write(&plan, steps).unwrap();
     let (definition, plan) = (project.join("kv.toml"), plan.to_str().unwrap());
-    let options = ["--on", "netns", "--nodes", "2", "--time-limit", "4s", "--rate", "20", "--plan", plan];
+    let options = ["--on", "netns", "--nodes", "2", "--time-limit", "2s", "--rate", "20", "--plan", plan];
     let ended = run(&[&["test", definition.to_str().unwrap()], &options[..]].concat(), store.path());
     assert_eq!(verdict_line(&ended), "UNKNOWN without faults; without effect: partition, packets");
     assert!(ended.out.contains("the system sent nothing over the 2 cut links"), "{}", ended.transcript());

@@ -6,6 +6,7 @@
 //!   set detour { type iface_index . iface_index; counter }
 //!   set seen   { type iface_index . iface_index; counter }
 //!   chain forward { type filter hook forward priority -200
+//!     ether daddr 33:33:00:00:00:16 drop
 //!     iif . oif @cut    counter drop
 //!     iif . oif @detour counter drop
 //!     iif . oif @seen   counter }
@@ -19,8 +20,9 @@
 //! out of the bridge's forward hook at priority -1, and on some kernels (6.1) they come back after priority 0. A
 //! chain between the two sees nothing but ARP.
 
+use super::links::Mac;
 use super::netlink::{NetError, Socket};
-use super::table::{self, Chain, Family, Hook, Property, Rule, Table, Traffic, Verdict};
+use super::table::{self, Chain, Comparison, Family, Header, Hook, Property, Rule, Table, Traffic, Verdict};
 use std::collections::BTreeMap;
 
 /// One direction between two ports of a bridge, by their interface indexes. An nftables rule can match its frames.
@@ -56,6 +58,10 @@ const KEY_TYPE: u32 = 20 << 6 | 20;
 /// `NF_BR_PRI_FILTER_BRIDGED` of `linux/netfilter_bridge.h`: before `br_netfilter` takes any frame.
 const BEFORE_BR_NETFILTER: i32 = -200;
 
+/// Where the kernel of a machine reports its IPv6 multicast groups (MLDv2), for some time after an interface has come up. Only the
+/// bridge needs these frames. On a link they would count as traffic of the machine's programs.
+pub(super) const GROUP_REPORTS: Mac = [0x33, 0x33, 0, 0, 0, 0x16];
+
 impl PortPairSet {
     const ALL: [PortPairSet; 3] = [PortPairSet::Cut, PortPairSet::Detour, PortPairSet::Seen];
 
@@ -86,7 +92,9 @@ impl BridgeFilter {
         let socket = Socket::open(libc::NETLINK_NETFILTER);
         let socket = socket.map_err(|error| NetError::new("open a netlink socket for nftables", error))?;
         let mut table = Table::new(socket, Family::Bridge, table);
-        let rules = PortPairSet::ALL.map(PortPairSet::rule).to_vec();
+        let reports = Rule::new("for reports of multicast groups").load_bytes(Header::Link, 0, 6);
+        let mut rules = vec![reports.only_if(Comparison::Equal, &GROUP_REPORTS).decide(Verdict::Drop)];
+        rules.extend(PortPairSet::ALL.map(PortPairSet::rule));
         let chain = Chain { name: "forward", hook: Hook::Forward, priority: BEFORE_BR_NETFILTER, rules };
         table.make(&PortPairSet::ALL.map(PortPairSet::of_table), vec![chain])?;
         Ok(BridgeFilter { table })

@@ -1,5 +1,6 @@
 //! Assigns frames to impaired links, those that delay, lose or change frames. Nothing here waits or reads a clock.
 
+use super::bridge_filter::GROUP_REPORTS;
 use super::impaired_link::ImpairedLink;
 use super::impairment::{FrameCounts, Impairment};
 use super::links::Mac;
@@ -56,7 +57,7 @@ impl Switch {
     /// Adds a frame that came in at `now`, through the port with the index `from`, to each impaired link on which it travels:
     /// a broadcast travels on several.
     pub fn admit(&mut self, now: Instant, from: usize, frame: &[u8]) {
-        let Some(to) = frame.first_chunk::<6>() else { return };
+        let Some(to) = frame.first_chunk::<6>().filter(|to| **to != GROUP_REPORTS) else { return };
         let broadcast = to[0] & 1 == 1;
         for ((_, port), link) in self.links.range_mut((from, 0)..=(from, usize::MAX)) {
             if broadcast || self.macs.get(*port) == Some(to) {
@@ -106,6 +107,7 @@ mod tests {
         assert_eq!(sent(&mut switch, 0, MACS[2]), [2]);
         assert_eq!(sent(&mut switch, 0, [0xff; 6]), [1, 2], "a broadcast goes to every machine");
         assert_eq!(sent(&mut switch, 2, [0x33, 0x33, 0, 0, 0, 1]), [1], "and so does a multicast");
+        assert_eq!(sent(&mut switch, 2, GROUP_REPORTS), []);
         assert_eq!(sent(&mut switch, 1, MACS[0]), []);
         assert_eq!(sent(&mut switch, 0, [2, 9, 9, 9, 9, 9]), [], "no machine has this address");
         switch.admit(Instant::now(), 0, &[2, 0]);

@@ -332,6 +332,8 @@ pub(super) enum Property {
 /// The header of a packet from which a rule reads bytes (`enum nft_payload_bases`). Offsets count from its beginning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Header {
+    /// The Ethernet header.
+    Link = 0,
     /// The network header: IPv4 or IPv6.
     Network = 1,
     /// The transport header, such as that of TCP or ICMP.

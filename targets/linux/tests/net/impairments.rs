@@ -42,8 +42,6 @@ pub fn delays() {
         assert_eq!(others.receive(pair.1, 1, Duration::from_secs(5)), [9], "{pair:?}");
     }
     wires.network.impair(&[THERE], Impairment::default()).unwrap();
-    // Until now the kernel's own frames, such as reports of multicast groups, were delayed too.
-    let delayed = counts(&mut wires).delayed;
     wires.send(THERE, 8);
     assert_eq!(wires.receive(1, 1, Duration::from_secs(5)), [8]);
     assert_eq!(counts(&mut wires).delayed, delayed, "the link is no longer impaired");
