@@ -183,9 +183,11 @@ fn place(line: usize) -> String {
 /// # Errors
 /// If the line is not an event.
 pub fn entry(line: &[u8]) -> io::Result<TimedEvent> {
-    serde_json::from_slice(line)
-        .or_else(|error| extra_keys::parse(line).ok_or(error))
-        .map_err(io::Error::from)
+    let entry: TimedEvent =
+        serde_json::from_slice(line).or_else(|error| extra_keys::parse(line).ok_or(error))?;
+    extra_keys::check_optional_field(line, &entry.event)
+        .map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
+    Ok(entry)
 }
 
 /// Reads a whole `history.jsonl` into memory.
@@ -267,8 +269,7 @@ fn next_event(parser: &mut FastParser, text: &mut &[u8]) -> Result<Option<TimedE
 
 fn parse_json(line: &[u8]) -> Result<TimedEvent, String> {
     // The parser sees one line only, so its line number is always 1.
-    let why = |error: serde_json::Error| error.to_string().replace(" at line 1 column ", " at column ");
-    serde_json::from_slice(line).or_else(|error| extra_keys::parse(line).ok_or(error)).map_err(why)
+    entry(line).map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))
 }
 
 /// Whether a line is empty, such as the one that an editor leaves at the end.
