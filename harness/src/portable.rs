@@ -102,16 +102,32 @@ impl Portable {
         for (name, text) in self.files.iter().filter(|(name, _)| is_file_of_run(name)) {
             fs::write(directory.path().join(name), text)?;
         }
-        for (name, text) in self.scripts.iter().filter(|(name, _)| can_be_script(name)) {
-            let path = directory.path().join(name);
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            fs::write(&path, text)?;
-            if text.starts_with("#!") {
-                fs::set_permissions(&path, Permissions::from_mode(0o755))?;
-            }
-        }
+        write_scripts(&self.scripts, directory.path())?;
         Ok(directory)
     }
+}
+
+/// Returns the files that a definition names if it is the copy in a recorded run; otherwise none. `text` is its text.
+pub fn scripts_of_copy(definition: &Path, text: &str) -> BTreeMap<String, String> {
+    let is_copy = definition.ends_with(DEFINITION_FILE) && definition.with_file_name("test.json").is_file();
+    let home = definition.with_file_name(".").canonicalize().ok().filter(|_| is_copy);
+    home.map(|home| scripts(text, &home)).unwrap_or_default()
+}
+
+/// Writes the files that a definition names into a directory.
+///
+/// # Errors
+/// If they cannot be written.
+pub fn write_scripts(scripts: &BTreeMap<String, String>, directory: &Path) -> io::Result<()> {
+    for (name, text) in scripts.iter().filter(|(name, _)| can_be_script(name)) {
+        let path = directory.join(name);
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(&path, text)?;
+        if text.starts_with("#!") {
+            fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns why no other machine could repeat a run with these arguments; `None` if one could.

@@ -12,6 +12,7 @@ use crate::github;
 use crate::observations::{self, Observations, Observer};
 use crate::online_check::OnlineCheck;
 use crate::operations::{self, Operations};
+use crate::portable;
 use crate::progress::Progress;
 use crate::report;
 use crate::reproduce;
@@ -31,6 +32,7 @@ use history::{FaultKind, History, Rng, Time};
 use live::warden::Warden;
 use protocols::Bug;
 use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -451,7 +453,10 @@ impl Test {
         }
         if let SystemSpec::Defined(definition) = &self.system {
             let copy = self.run_directory.path.join(DEFINITION_FILE);
+            // The directory of a portable file that is being repeated will be removed.
+            let scripts = portable::scripts_of_copy(Path::new(&self.args.system), &definition.source);
             fs::write(&copy, &definition.source)
+                .and_then(|()| portable::write_scripts(&scripts, &self.run_directory.path))
                 .map_err(|error| HarnessError::new(format!("write {}", copy.display()), error))?;
         }
         Ok(())

@@ -7,7 +7,7 @@
 use crate::args::{STATIC_BINARY_VARIABLE, Target, TestArgs};
 use crate::run_directory::{Host, TestFile};
 use crate::test::{DEFINITION_FILE, NEMESIS_FILE};
-use crate::{operations, passwords, report, reproduce};
+use crate::{operations, passwords, portable, report, reproduce};
 use clap::{Arg, ArgAction, ArgMatches};
 use cluster::HarnessError;
 use jiff::tz::TimeZone;
@@ -127,16 +127,19 @@ pub fn confirm(doing: &str, tests: &[TestArgs], from: &Path, trusted: bool) -> R
     if is_yes { Ok(()) } else { Err(refused.advise(advice)) }
 }
 
-/// Returns the command of a test and the text of its definition, as indented lines.
+/// Returns the command of a test and the text of its definition and of the scripts that came with it, as indented lines.
 fn describe(args: &TestArgs) -> String {
     let command = reproduce::quote_for_shell(&passwords::hide(&reproduce::command(args)));
     let mut text = format!("    tribunal {command}\n");
     // Another file of this machine must not be printed, and could not be run.
     let file = Some(Path::new(&args.system)).filter(|file| is_path(&args.system) && file.is_file());
     if let Some(definition) = file.and_then(|file| Definition::read(file).ok()) {
-        let _ = writeln!(text, "  {} is:", args.system);
-        for line in definition.source.lines().filter(|line| !line.trim().is_empty()) {
-            let _ = writeln!(text, "    {line}");
+        let scripts = portable::scripts_of_copy(Path::new(&args.system), &definition.source);
+        for (name, source) in [(&args.system, &definition.source)].into_iter().chain(&scripts) {
+            let _ = writeln!(text, "  {name} is:");
+            for line in source.lines().filter(|line| !line.trim().is_empty()) {
+                let _ = writeln!(text, "    {line}");
+            }
         }
     }
     text

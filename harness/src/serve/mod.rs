@@ -213,7 +213,12 @@ fn run_page(args: &ServeArgs, run: &ListedRun) -> PageResponse {
         && outside(args, &stored, 0).is_none()
         && let Ok(bytes) = fs::read(stored)
     {
-        return respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
+        // The file may be from a stranger. With an origin of its own, its scripts can neither read nor delete other runs.
+        let mut response = respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
+        response
+            .headers_mut()
+            .append(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox allow-scripts"));
+        return response;
     }
     if let Some(file) = outside(args, &run.run_directory.path, LOG_DEPTH) {
         return refused(&file);

@@ -75,6 +75,7 @@ fn runs_are_listed_shown_and_deleted_only_if_allowed() {
     assert!(!server.get("/?verdict=invalid").1.contains(&place));
     let (status, page) = server.get(&format!("/run/{place}"));
     assert!(status == 200 && page.contains("valid: raft on sim"), "{}", &page[..500]);
+    assert!(page.contains("content-security-policy: sandbox allow-scripts\r\n"), "{}", &page[..500]);
     assert!(server.get(&format!("/run/{place}/history.jsonl")).1.contains("tribunal_history"));
     for path in
         ["/run/../../etc/passwd", "/run/raft-register/..", &format!("/run/{place}/..%2f..%2fsecret"), "/x"]

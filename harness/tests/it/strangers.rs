@@ -139,3 +139,25 @@ fn a_system_that_does_not_start_is_reported_to_ci_as_text_and_can_be_deleted() {
     starting.unlock().expect("it is locked");
     assert!(project.run("runs --delete").code == Some(0) && !run.exists());
 }
+
+#[test]
+fn the_scripts_of_a_portable_file_are_shown_and_kept_for_the_next_replay() {
+    let project = Project::new();
+    project.starts_node(TEST);
+    project.run("test raft --on sim --time-limit 100ms --nodes 1 --nemesis none --store simulated");
+    project.shell("mv store/broken-register/2* own; cp simulated/latest/history.jsonl own; rm broken.toml");
+    let text =
+        |name: &str| fs::read_to_string(project.path().join("own").join(name)).expect("it was recorded");
+    let start = DEFINITION.lines().find(|line| line.starts_with("start")).expect("it starts a process");
+    let definition = DEFINITION.replace(start, "start = ['sh', '{{ home }}/bin/node.sh']");
+    let portable = json!({
+        "tribunal_run": 1,
+        "files": {"test.json": text("test.json"), "history.jsonl": text("history.jsonl"), "system.toml": definition},
+        "scripts": {"bin/node.sh": format!("touch {}/started; printf x; exit 3", project.path().display())},
+    });
+    fs::write(project.path().join("bug.tribunal"), portable.to_string()).expect("it can be written");
+    project.is_refused("replay bug.tribunal");
+    project.starts_node("replay bug.tribunal --trust");
+    project.shell("mv store/broken-register/2* again; cp simulated/latest/history.jsonl again");
+    project.starts_node("replay again");
+}
