@@ -62,7 +62,7 @@ pub fn read_logs(path: &Path, bytes: usize) -> Result<Vec<(NodeId, Option<String
         if let Some(number) = number {
             let text = log(&entry.path().join("node.log"), &mut left)?;
             // A forbidden line may have been in the part that is missing.
-            let was_cut = text.as_ref().is_some_and(|text| text.contains(live::LOG_GAP));
+            let was_cut = text.as_ref().is_some_and(|text| text.contains(linux::log_file::LOG_GAP));
             logs.push((NodeId(number), text));
             logs.extend(was_cut.then_some((NodeId(number), None)));
         }

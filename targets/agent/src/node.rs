@@ -2,7 +2,7 @@
 
 use crate::protocol::{Command as Line, ProcessExit, ProcessState, ProcessStatus};
 use crate::systemd;
-use linux::process;
+use linux::{log_file, process};
 use nix::sys::signal::Signal;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -18,6 +18,8 @@ pub const LOG: &str = "node.log";
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of the piece of a log in one answer, in bytes.
 const MAX_LOG_PIECE: u64 = 64 << 10;
+/// The lower bits of a position in the log are its offset. The others count how often the log had been shortened.
+const OFFSET_BITS: u32 = 40;
 
 /// The node that the agent runs on this machine: its process, if there is one, and its directory.
 #[derive(Debug)]
@@ -29,12 +31,14 @@ pub struct Node {
     last_pid: u32,
     /// Exits that were not reported yet.
     exits: Vec<ProcessExit>,
+    /// How often the middle of the log was removed.
+    shortenings: u64,
 }
 
 impl Node {
     /// Creates a node that is not running. `home` is its directory, for data, ready file and log.
     pub fn new(home: PathBuf) -> Node {
-        Node { home, child: None, last_pid: 0, exits: Vec::new() }
+        Node { home, child: None, last_pid: 0, exits: Vec::new(), shortenings: 0 }
     }
 
     /// Starts the node's process with the command line `line`, and returns its process ID. The kernel kills the process when
@@ -219,16 +223,27 @@ impl Node {
         std::mem::take(&mut self.exits)
     }
 
-    /// Returns a piece of the node's log, at most 64 KiB from the offset `begin` (in bytes) on, and the offset of the
+    /// Removes the middle of the node's log if that has become too large.
+    pub fn limit_log(&mut self) {
+        if log_file::is_too_large(&self.log()) && log_file::shorten(&self.log()).is_ok() {
+            self.shortenings += 1;
+        }
+    }
+
+    /// Returns a piece of the node's log, at most 64 KiB from the position `begin` on, and the position of the
     /// next piece. It ends with a line, so that no character is divided, unless the line is longer. The piece is empty at the
     /// end of the log, and if there is no log yet.
     ///
     /// # Errors
     /// If the log cannot be read.
     pub fn read_log(&self, begin: u64) -> Result<(String, u64), String> {
-        let mut bytes = Vec::new();
+        let mut offset = begin % (1 << OFFSET_BITS);
+        if begin >> OFFSET_BITS != self.shortenings {
+            offset = offset.min(log_file::HEAD);
+        }
+        let (mut bytes, begin) = (Vec::new(), self.shortenings << OFFSET_BITS | offset);
         let read = File::open(self.log()).and_then(|mut log| {
-            log.seek(SeekFrom::Start(begin))?;
+            log.seek(SeekFrom::Start(offset))?;
             log.take(MAX_LOG_PIECE).read_to_end(&mut bytes)
         });
         match read {
@@ -302,6 +317,19 @@ mod tests {
         assert_eq!(node.read_log(0).unwrap(), ("hello\n".to_owned(), 6));
         node.wipe().unwrap();
         assert!(!directory.path().join("n1").exists());
+    }
+
+    #[test]
+    fn a_reader_of_a_log_that_was_shortened_continues_at_the_gap() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut node = Node::new(directory.path().to_owned());
+        File::create(node.log()).unwrap().set_len(300 << 20).unwrap();
+        let (_, next) = node.read_log(200 << 20).unwrap();
+        node.limit_log();
+        assert!(fs::metadata(node.log()).unwrap().len() < 100 << 20);
+        let (text, next) = node.read_log(next).unwrap();
+        assert_eq!(text, log_file::LOG_GAP);
+        assert!(node.read_log(next).unwrap().0.starts_with('\0'));
     }
 
     #[test]

@@ -130,6 +130,11 @@ impl RequestHandler {
         self.node.take_exits()
     }
 
+    /// Keeps the node's log within its limit.
+    pub fn limit_log(&mut self) {
+        self.node.limit_log();
+    }
+
     /// Removes every fault, kills the node and unmounts its disk. The node's files stay. If one step fails, the others are
     /// still tried.
     ///

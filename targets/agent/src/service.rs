@@ -95,6 +95,7 @@ fn serve_requests(
         if lease.guard.is_some_and(|guard| getppid().as_raw() != guard) {
             return "the agent's guard process has ended";
         }
+        handler.limit_log();
         for end in handler.take_exits() {
             if messages.send(AgentMessage::Ended(end)).is_err() {
                 return "the controller does not read its answers";

@@ -16,6 +16,6 @@ pub use error::HarnessError;
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};
 pub use redirect::Redirect;
 pub use system::{
-    Addresses, BoxFuture, Client, ClockTimes, Connecting, Framing, NodeCommand, NodeConfig, NodeStatus,
-    Ports, System,
+    Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, NodeCommand, NodeConfig,
+    NodeStatus, Ports, System,
 };

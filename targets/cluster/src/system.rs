@@ -8,6 +8,9 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::time::Duration;
 
+/// The name of the file beside a node's log to which its client programs write.
+pub const CLIENT_LOG: &str = "client.log";
+
 /// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and what it supports.
 pub trait System: Send + Sync {
     /// Returns the system's name on the command line.

@@ -10,6 +10,7 @@
 pub mod cgroup;
 pub mod clock;
 pub mod disk;
+pub mod log_file;
 pub mod net;
 pub mod pidfd;
 pub mod preemption;

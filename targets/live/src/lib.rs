@@ -60,7 +60,6 @@ pub use hosts::{
     ContainerizedSystem, DockerOptions, DockerPlatform, Hosts, Platform, SshPlatform, netns_ability,
 };
 pub use live_cluster::LiveCluster;
-pub use node::LOG_GAP;
 pub use node_control::NodeControl;
 pub use resource_limits::clean as clean_groups;
 

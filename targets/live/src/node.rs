@@ -1,9 +1,7 @@
 //! Starts, signals, observes and reaps the processes of one node.
 
-mod log_file;
 mod process_state;
 
-pub use log_file::LOG_GAP;
 pub use process_state::{NodeProcess, ProcessState, Serving};
 
 use crate::hosts::{ChildProcess, Hosts};
@@ -13,6 +11,7 @@ use crate::sync_count::SyncCount;
 use crate::wall_clock_offset::WallClockOffset;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
 use history::{Membership, NodeId};
+use linux::log_file;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::fs::{self, File};
@@ -565,8 +564,10 @@ impl Node {
         self.state(|state| state.serving.as_ref()?.status.as_ref()?.members.clone())
     }
 
-    /// Requests the node's status every 50 ms and records it, and limits the size of its log, until the task is cancelled.
+    /// Requests the node's status every 50 ms and records it, and limits the size of its log and of that of its client programs,
+    /// until the task is cancelled.
     pub async fn poll_status(self: Arc<Self>) {
+        let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
         loop {
             let running =
                 self.state(|state| Some((state.process.as_ref()?.pid, state.serving.as_ref()?.control)));
@@ -583,10 +584,10 @@ impl Node {
                     false
                 });
             }
-            if log_file::is_too_large(&self.log)
-                && let Err(error) = self.run_blocking(|node| log_file::shorten(&node.log)).await
-            {
-                tracing::debug!("cannot shorten {}: {error}", self.log.display());
+            for log in logs.clone().into_iter().filter(|log| log_file::is_too_large(log)) {
+                if let Err(error) = self.run_blocking(move |_| log_file::shorten(&log)).await {
+                    tracing::debug!("cannot shorten a log of {}: {error}", self.id());
+                }
             }
             sleep(Duration::from_millis(50)).await;
         }

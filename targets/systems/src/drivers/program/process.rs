@@ -60,7 +60,7 @@ impl Program {
     ) -> io::Result<Program> {
         let variables = &endpoint.variables;
         let command = variables.render_all(command).map_err(io::Error::other)?;
-        let log_path = endpoint.directory.join("client.log");
+        let log_path = endpoint.directory.join(cluster::CLIENT_LOG);
         let failed = |doing: String| {
             move |error: io::Error| io::Error::new(error.kind(), format!("cannot {doing}: {error}"))
         };
@@ -178,7 +178,9 @@ impl Program {
     /// Returns the end of what the programs of this node have written to standard error since the start of this one.
     fn log_tail(&self) -> io::Result<String> {
         let (log, before) = &self.log;
-        let begin = log.metadata()?.len().saturating_sub(LOG_TAIL).max(*before);
+        let length = log.metadata()?.len();
+        // The log may have been shortened since.
+        let begin = length.saturating_sub(LOG_TAIL).max(if length < *before { 0 } else { *before });
         let mut tail = [0; LOG_TAIL as usize];
         let length = log.read_at(&mut tail, begin)?;
         Ok(String::from_utf8_lossy(&tail[..length]).into_owned())

@@ -1,16 +1,16 @@
-//! Limits the size of a node's log. The node appends to the file itself, so that no line is lost if it or this process is killed.
+//! Limits the size of a log. Its program appends to the file itself, so that no line is lost if it or this process is killed.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
-/// The line that replaces the middle of a node's log that became too large.
+/// The line that replaces the middle of a log that became too large.
 pub const LOG_GAP: &str = "\n[tribunal: this log became too large, so lines are missing here]\n";
 
 /// The size in bytes above which a log is shortened.
 const LIMIT: u64 = 256 << 20;
 /// The number of bytes that remain of its beginning.
-const HEAD: u64 = 64 << 20;
+pub const HEAD: u64 = 64 << 20;
 /// The number of bytes that remain of its end.
 const TAIL: u64 = 16 << 20;
 
