@@ -17,7 +17,7 @@ fn doctor_and_test_refuse_the_same_mistakes_before_anything_starts() {
         ("\"pause\"]", "\"paws\"]", "`faults` in [guarantees]"),
         ("\"pause\"]", "\"pause:primaries\"]", "do not report which of them is the leader"),
         (command, "driver = \"nats\"", "which the workload register needs"),
-        (command, "driver = \"redis\"\ntls = true", "do not support TLS"),
+        (command, "driver = \"redis\"\ntls = true", "only the drivers http and etcd support TLS"),
         ("[[process]]\nname = \"kv\"", "[[process]]\nname = \"bin/kv\"", "without /"),
     ] {
         let example = Example::new();

@@ -1,13 +1,14 @@
-//! The drivers with real servers: answers of HTTP services that are no success, and passwords.
+//! The drivers with real servers: answers of HTTP services that are no success, passwords, and TLS.
 
 use crate::test_program::{ProgramResult, run};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use tempfile::TempDir;
 
 /// A correct register that reports everything with a status of 2xx. It refuses some writes, and applies others only later.
 const REGISTER: &str = r#"
-import itertools, json, sys, threading
+import itertools, json, ssl, sys, threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 values, lock, writes = {}, threading.Lock(), itertools.count()
 def store(key, value):
@@ -29,7 +30,12 @@ class Register(BaseHTTPRequestHandler):
             return 202, {"rows": 1}
         values[key] = request["new"]
         return 200, {"rows": 1}
-ThreadingHTTPServer((sys.argv[1], 7000), Register).serve_forever()
+server = ThreadingHTTPServer((sys.argv[1], 7000), Register)
+if sys.argv[2] == "true":
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain("n1.pem", "n1.key")
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
 "#;
 
 /// Tests one node with this process and this client for a moment. No file or output may contain the password.
@@ -40,9 +46,12 @@ fn test(directory: &Path, process: &str, rest: &str, password: &str) -> ProgramR
          [[process]]\nname = 'server'\nports = {{ client = 7000 }}\n{process}\n{rest}"
     );
     fs::write(&path, definition).expect("the directory is ours");
-    let (path, password) = (path.display().to_string(), format!("password={password}"));
+    let (path, option) = (path.display().to_string(), format!("password={password}"));
     let options = "--on local --nemesis none --time-limit 2s --timeout 30s --concurrency 2".split(' ');
-    let args = ["test", &path, "--set", "password=open sesame", "--client-option", &password];
+    let mut args = vec!["test", &path, "--set", "password=open sesame"];
+    if !password.is_empty() {
+        args.extend(["--client-option", &option]);
+    }
     let ended = run(&args.into_iter().chain(options).collect::<Vec<_>>(), &store);
     assert!(!ended.transcript().contains("sesame"), "{}", ended.transcript());
     for file in fs::read_dir(store.join("latest")).into_iter().flatten().flatten() {
@@ -59,7 +68,7 @@ fn history(ended: &ProgramResult, directory: &Path) -> String {
 }
 
 #[test]
-#[ignore = "real: needs python3"]
+#[ignore = "real: needs python3 and openssl"]
 fn a_correct_http_service_that_reports_everything_with_2xx_is_not_invalid() {
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("register.py"), REGISTER).unwrap();
@@ -72,9 +81,56 @@ fn a_correct_http_service_that_reports_everything_with_2xx_is_not_invalid() {
         cas = { request = "POST /{{ key }}", body = '{"old": {{ expected }}, "new": {{ value }}}', fail_if = "json.rows == 0" }
         [guarantees]
         register = "linearizable""#;
-    let ended = test(directory.path(), "start = ['python3', 'register.py', '{{ ip }}']", rest, "open sesame");
-    let history = history(&ended, directory.path());
-    assert!(history.contains(r#""ok""#) && !history.contains("status 401"), "{history}");
+    create_certificates(directory.path());
+    for tls in [false, true] {
+        let process = format!("start = ['python3', 'register.py', '{{{{ ip }}}}', '{tls}']");
+        let rest = rest.replace("[client]", &format!("[client]\ntls = {tls}"));
+        let history = history(&test(directory.path(), &process, &rest, "open sesame"), directory.path());
+        assert!(history.contains(r#""ok""#) && !history.contains("status 401"), "{history}");
+    }
+}
+
+/// Creates an authority, and a certificate for the name `n1` that server and clients use.
+fn create_certificates(directory: &Path) {
+    let script = "
+    new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+    openssl req -x509 $new -subj /CN=ca -keyout ca.key -out ca.pem
+    openssl req -x509 $new -subj /CN=n1 -keyout n1.key -out n1.pem -CA ca.pem -CAkey ca.key \
+        -addext subjectAltName=DNS:n1 -addext basicConstraints=CA:false";
+    let made =
+        Command::new("sh").args(["-ec", script]).current_dir(directory).output().expect("there is a shell");
+    assert!(made.status.success(), "{made:?}");
+}
+
+#[test]
+#[ignore = "real: needs etcd and openssl"]
+fn clients_use_tls_and_verify_what_they_are_asked_to() {
+    let directory = TempDir::new().unwrap();
+    create_certificates(directory.path());
+    let process = "start = ['etcd', '--data-dir={{ data }}', '--listen-peer-urls=http://{{ ip }}:7001', \
+        '--listen-client-urls=https://{{ ip }}:7000', '--advertise-client-urls=https://{{ ip }}:7000', \
+        '--cert-file={{ home }}/n1.pem', '--key-file={{ home }}/n1.key', '--trusted-ca-file={{ home }}/ca.pem']";
+    let own = "certificate = 'n1.pem', key = 'n1.key'";
+    for (tls, refusal) in [
+        (own.to_owned(), None),
+        (format!("{own}, ca = 'ca.pem', server_name = '{{{{ name }}}}'"), None),
+        (format!("{own}, ca = 'ca.pem'"), Some("certificate not valid for name")),
+        (format!("{own}, ca = 'n1.pem', server_name = 'n1'"), Some("UnknownIssuer")),
+        ("certificate = 'n1.pem'".to_owned(), Some("cannot read a key from")),
+    ] {
+        let rest = format!("[client]\ndriver = 'etcd'\ntls = {{ {tls} }}\n[guarantees]\nset = 'yes'");
+        let ended = test(directory.path(), process, &rest, "");
+        match refusal {
+            Some(why) => {
+                assert!(ended.code == Some(255) && ended.err.contains(why), "{tls}: {}", ended.transcript())
+            }
+            None => assert!(
+                history(&ended, directory.path()).contains(r#""ok""#),
+                "{tls}: {}",
+                ended.transcript()
+            ),
+        }
+    }
 }
 
 /// Checks that clients of a server with a password work with it, and that another one ends the run with the reason.

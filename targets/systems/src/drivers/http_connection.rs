@@ -1,17 +1,20 @@
 //! One HTTP connection, which is never opened again on its own.
 
-use super::MAX_RESPONSE;
+use super::tls::Tls;
+use super::{ClientEndpoint, MAX_RESPONSE};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::Method;
-use hyper::body::Body;
+use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, TRANSFER_ENCODING};
 use hyper_util::rt::TokioIo;
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// An HTTP request.
@@ -68,8 +71,20 @@ impl HttpConnection {
     /// # Errors
     /// If it does not accept the connection.
     pub async fn open(address: SocketAddr) -> io::Result<HttpConnection> {
-        let stream = TcpStream::connect(address).await?;
-        stream.set_nodelay(true)?;
+        HttpConnection::over(Box::new(connect(address).await?), address).await
+    }
+
+    /// Connects to a node, with TLS if there are options for it.
+    ///
+    /// # Errors
+    /// If it does not accept the connection, or the handshake fails.
+    pub async fn to_node(node: &ClientEndpoint, tls: Option<&Tls>) -> io::Result<HttpConnection> {
+        let Some(tls) = tls else { return HttpConnection::open(node.address).await };
+        let stream = tls.connect(connect(node.address).await?, &node.variables).await?;
+        HttpConnection::over(Box::new(stream), node.address).await
+    }
+
+    async fn over(stream: Box<dyn Stream>, address: SocketAddr) -> io::Result<HttpConnection> {
         let (requests, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
         // It ends when the connection is closed or dropped; requests report its errors.
         tokio::spawn(connection);
@@ -91,7 +106,7 @@ impl HttpConnection {
         request.headers_mut().extend(headers);
         let (head, body) = self.requests.send_request(request).await.map_err(io::Error::other)?.into_parts();
         let has_length = body.size_hint().exact().is_some() || head.headers.contains_key(TRANSFER_ENCODING);
-        let body = Limited::new(body, MAX_RESPONSE).collect().await.map_err(io::Error::other)?.to_bytes();
+        let body = read_body(body, has_length).await?;
         // Some servers close the connection after each response. Then `is_open` must not return true any more.
         let _closed = self.requests.ready().await;
         let headers = head.headers.iter();
@@ -104,4 +119,32 @@ impl HttpConnection {
     pub fn is_open(&self) -> bool {
         !self.requests.is_closed()
     }
+}
+
+/// A connection with or without TLS. As an object, it needs only one copy of the code of `hyper`.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Reads a body. One without a length ends with the connection, even if the server does not end TLS first.
+async fn read_body(body: Incoming, has_length: bool) -> io::Result<Vec<u8>> {
+    let is_end = |error: &(dyn Error + 'static)| {
+        let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+        cause.is_some_and(|cause| cause.kind() == io::ErrorKind::UnexpectedEof)
+    };
+    let (mut body, mut bytes) = (Limited::new(body, MAX_RESPONSE), Vec::new());
+    while let Some(frame) = body.frame().await {
+        match frame {
+            Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
+            Err(error) if !has_length && is_end(&*error) => break,
+            Err(error) => return Err(io::Error::other(error)),
+        }
+    }
+    Ok(bytes)
 }

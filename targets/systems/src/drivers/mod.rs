@@ -16,6 +16,7 @@ mod postgres;
 mod program;
 mod redis;
 mod sql;
+mod tls;
 mod zookeeper;
 
 use crate::definition::ClientDefinition;
@@ -93,10 +94,11 @@ pub const DRIVERS: &[&str] = &["etcd", "http", "mysql", "nats", "postgres", "red
 pub fn driver(client: &ClientDefinition, program: &Path) -> Result<Arc<dyn Driver>, String> {
     let is_tls =
         |key: &&String| ["tls", "ssl", "https"].iter().any(|word| key.to_ascii_lowercase().starts_with(word));
-    if let Some(key) = client.options.keys().find(is_tls) {
+    let has_tls = matches!(client.driver.as_deref(), Some("etcd" | "http"));
+    if let Some(key) = client.options.keys().filter(|key| !has_tls || *key != "tls").find(is_tls) {
         return Err(format!(
-            "[client] {key}: drivers do not support TLS; let the nodes also serve clients without it, or use a client \
-             program (docs/reference/client-protocol.md)"
+            "[client] {key}: only the drivers http and etcd support TLS, by the option `tls`; for others, let the nodes also serve \
+             clients without it, or use a client program (docs/reference/client-protocol.md)"
         ));
     }
     match (client.driver.as_deref(), &client.command) {

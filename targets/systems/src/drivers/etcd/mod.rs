@@ -14,6 +14,7 @@ mod lock;
 pub(crate) mod members;
 
 use super::http_connection::{HttpConnection, Request};
+use super::tls::Tls;
 use super::{ClientEndpoint, Driver, excerpt, refused_login, try_login};
 use crate::typed;
 use base64::Engine;
@@ -47,11 +48,14 @@ pub struct Etcd {
     /// The password of the user; `None` if authentication is not enabled.
     #[serde(deserialize_with = "typed::optional_text")]
     pub password: Option<String>,
+    /// How clients use TLS; `None` if they do not.
+    #[serde(deserialize_with = "Tls::read")]
+    tls: Option<Tls>,
 }
 
 impl Default for Etcd {
     fn default() -> Etcd {
-        Etcd { serializable_reads: false, fencing: true, user: "root".to_owned(), password: None }
+        Etcd { serializable_reads: false, fencing: true, user: "root".to_owned(), password: None, tls: None }
     }
 }
 
@@ -70,7 +74,8 @@ impl Driver for Etcd {
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
         let options = self.clone();
         Box::pin(async move {
-            let mut connection = Connection::new(HttpConnection::open(endpoint.address).await?, options);
+            let http = HttpConnection::to_node(&endpoint, options.tls.as_ref()).await?;
+            let mut connection = Connection::new(http, options);
             connection.log_in().await?;
             Ok(Box::new(connection) as Box<dyn Client>)
         })

@@ -4,11 +4,12 @@ mod operation;
 mod response;
 
 use super::http_connection::{HttpConnection, Request, Response};
-use super::{ClientEndpoint, Driver, excerpt};
+use super::tls::Tls;
+use super::{ClientEndpoint, Driver, excerpt, try_login};
 use crate::typed;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use cluster::{Client, Connecting};
+use cluster::{BoxFuture, Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome, Reply, UnknownReason};
 use hyper::Uri;
 use operation::{Operation, TemplateValues};
@@ -63,6 +64,9 @@ pub struct Options {
     /// The password of `user`, and the variable `password` of templates.
     #[serde(default, deserialize_with = "typed::optional_text")]
     password: Option<String>,
+    /// How clients use TLS; `None` if they do not.
+    #[serde(default, deserialize_with = "Tls::read")]
+    tls: Option<Tls>,
     /// The section for each kind of operation.
     #[serde(flatten)]
     operations: toml::Table,
@@ -73,6 +77,7 @@ pub struct Options {
 pub struct Http {
     operations: Arc<BTreeMap<CallKind, Operation>>,
     password: Option<String>,
+    tls: Option<Tls>,
 }
 
 impl Http {
@@ -81,7 +86,7 @@ impl Http {
     /// # Errors
     /// If there is no operation, one needs more than a single request, or one has invalid templates or statuses.
     pub fn new(options: Options) -> Result<Http, String> {
-        let Options { mut headers, user, password, operations: sections } = options;
+        let Options { mut headers, user, password, tls, operations: sections } = options;
         if let Some(user) = &user {
             let secret =
                 BASE64_STANDARD.encode(format!("{user}:{}", password.as_deref().unwrap_or_default()));
@@ -113,7 +118,7 @@ impl Http {
             let header = "headers = { Authorization = \"Bearer {{ password }}\" }";
             return Err(format!("[client] has a password that nothing sends: add `user`, or {header}"));
         }
-        Ok(Http { operations: Arc::new(operations), password })
+        Ok(Http { operations: Arc::new(operations), password, tls })
     }
 }
 
@@ -122,7 +127,7 @@ fn read_section(name: &str, section: toml::Value) -> Result<(CallKind, Operation
     let is_named = |kind: &&CallKind| history::typed::name(kind.name()) == history::typed::name(name);
     let Some(kind) = CALLS.iter().find(is_named) else {
         return Err(format!(
-            "[client] has an unknown field {name:?}; this driver has headers, user and password, and makes one request for \
+            "[client] has an unknown field {name:?}; this driver has headers, user, password and tls, and makes one request for \
              each of {}; other operations need a client program",
             names(&CALLS)
         ));
@@ -146,9 +151,13 @@ impl Driver for Http {
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
         let driver = self.clone();
         Box::pin(async move {
-            let http = HttpConnection::open(endpoint.address).await?;
+            let http = HttpConnection::to_node(&endpoint, driver.tls.as_ref()).await?;
             Ok(Box::new(Connection { http, driver, endpoint, is_reading_first: false }) as Box<dyn Client>)
         })
+    }
+
+    fn prepare(&self, nodes: Vec<ClientEndpoint>) -> BoxFuture<Result<(), String>> {
+        try_login(self, if self.tls.is_some() { nodes } else { Vec::new() })
     }
 }
 
@@ -201,7 +210,7 @@ impl Connection {
     /// Opens a new connection if the server has closed this one after a response. No change is open at that time.
     async fn reopen(&mut self) -> Result<(), Outcome> {
         if !self.http.is_open() {
-            let opened = HttpConnection::open(self.endpoint.address).await;
+            let opened = HttpConnection::to_node(&self.endpoint, self.driver.tls.as_ref()).await;
             self.http = opened.map_err(|_| Outcome::Fail(FailReason::Unreachable))?;
         }
         Ok(())
@@ -238,9 +247,10 @@ impl Connection {
                 Some(_) => request.path = path_of(&location).to_owned(),
                 None => {
                     let (status, host) = (response.status, excerpt(location.host().unwrap_or_default()));
-                    let place = format!("{}://{host}", location.scheme_str().unwrap_or("http"));
+                    let scheme = self.scheme();
+                    let place = format!("{}://{host}", location.scheme_str().unwrap_or(scheme));
                     return Err(failed(format!(
-                        "status {status}: {place} is not a node that serves plain HTTP"
+                        "status {status}: {place} is not a node that serves {scheme}"
                     )));
                 }
             }
@@ -249,13 +259,17 @@ impl Connection {
         Err(failed(format!("more than {MAX_REDIRECTS} redirects")))
     }
 
+    fn scheme(&self) -> &'static str {
+        if self.driver.tls.is_some() { "https" } else { "http" }
+    }
+
     /// Returns where a response sends a request that was not executed, and the node there. Requests go only to nodes.
     fn redirect(&self, request: &Request, response: &Response) -> Option<(Option<NodeId>, Uri)> {
         let location: Uri = response.headers.get("location")?.parse().ok()?;
         // 302 may also lead to the result of a request that was executed.
         let is_repeated = response.status == 302 && path_of(&location) == request.path;
         let node = match location.host().map(|host| host.trim_matches(['[', ']'])) {
-            _ if location.scheme_str().is_some_and(|scheme| scheme != "http") => None,
+            _ if location.scheme_str().is_some_and(|scheme| scheme != self.scheme()) => None,
             None => Some(self.endpoint.node),
             Some(host) if host == self.endpoint.address.ip().to_string() => Some(self.endpoint.node),
             Some(host) => {
@@ -318,6 +332,9 @@ mod tests {
     fn invalid_operations_are_refused_with_the_reason() {
         for (toml, why) in [
             ("", "no operation such as [client.read]"),
+            ("tls = 'on'", "write true, or a table"),
+            ("tls = { cert = 'a.pem' }", "unknown field `cert`, expected one of `ca`"),
+            ("tls = { key = 'a.pem' }", "but no `certificate`"),
             ("reed = { request = \"GET /\" }", "unknown field \"reed\""),
             ("txn = { request = \"GET /\" }", "other operations need a client program"),
             ("read = { request = \"/kv\" }", "is not like \"GET /kv/{{ key }}\""),
@@ -371,7 +388,7 @@ mod tests {
             (308, "/k/", "ok"),
             (307, "http://127.0.0.2:7000/k", "fail: not the leader, try n2"),
             (302, "http://n2:7000/k", "fail: not the leader, try n2"),
-            (307, "https://n2/k", "fail: status 307: https://n2 is not a node that serves plain HTTP"),
+            (307, "https://n2/k", "fail: status 307: https://n2 is not a node that serves http"),
             (301, "http://other.invalid/k", "fail: status 301: http://other.invalid is not a node"),
             (302, "/k", "unknown: status 302"),
             (303, "http://n2:7000/k", "unknown: status 303"),
