@@ -4,6 +4,7 @@ use crate::test_program::{install_script, wait_until};
 use agent::protocol::{AgentMessage, Answer, Command as Line, Hello, NumberedRequest, Request};
 use linux::cgroup::{self, Limit};
 use linux::process::Process;
+use nix::sys::signal::Signal;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
@@ -104,6 +105,11 @@ fn kill(pid: u32) {
     assert!(killed.expect("there is kill").success());
 }
 
+/// Kills a descendant of a node, which may have been killed with that node and reaped since.
+fn kill_if_running(process: Process) {
+    let _gone = process.signal(Signal::SIGKILL as i32);
+}
+
 #[test]
 #[ignore = "real: needs root, FUSE and control groups"]
 fn a_killed_agent_is_cleaned_up() {
@@ -128,7 +134,10 @@ fn a_killed_agent_is_cleaned_up() {
     let [node, child] = test_agent.start();
     let press = Request::LimitResources { pid: node.pid, limit: Limit::Freeze };
     assert!(test_agent.request(press).is_ok());
-    for pid in [test_agent.guard.id(), test_agent.agent] {
+    // If one of the two could still run after the other was killed, it would clean up and exit.
+    let guard = Process::of(test_agent.guard.id()).expect("it runs");
+    guard.signal(Signal::SIGSTOP as i32).expect("it is our child");
+    for pid in [test_agent.agent, guard.pid] {
         kill(pid);
     }
     test_agent.guard.wait().expect("it is our child");
@@ -136,7 +145,7 @@ fn a_killed_agent_is_cleaned_up() {
     assert_eq!(next.request(Request::Wipe), Ok(Answer::Done));
     wait_until("the node is gone", || node.is_gone());
     assert!(test_agent.groups().is_empty() && !test_agent.is_mounted());
-    kill(child.pid);
+    kill_if_running(child);
     drop(next.requests);
     assert!(next.guard.wait().expect("it is our child").success(), "it exits with 0, and so does its guard");
 }
@@ -151,7 +160,7 @@ fn an_agent_without_its_guard_repairs_everything_and_ends() {
     let agent = Process::of(test_agent.agent).expect("it runs");
     kill(test_agent.guard.id());
     test_agent.wait_until_clean(&[node, agent]);
-    kill(child.pid);
+    kill_if_running(child);
 }
 
 #[test]

@@ -47,7 +47,7 @@ fn run_with_faults(on: &str, more: &[&str], kinds: &[&str], inventory: Inventory
         let ended = run.child.try_wait().expect("it is our child");
         assert!(ended.is_none(), "it ended too soon: {ended:?}\n{}", run.transcript());
         let observed = !kinds.contains(&"skew") || run.reports_wrong_clock();
-        observed && kinds.iter().all(|kind| run.installed(kind))
+        observed && kinds.iter().all(|kind| run.is_in_force(kind))
     });
     run
 }
@@ -57,9 +57,12 @@ impl FaultyRun {
         fs::read_to_string(self.store.path().join("latest/history.jsonl")).unwrap_or_default()
     }
 
-    fn installed(&self, kind: &str) -> bool {
+    /// Returns whether a fault of this kind was injected. The effect of a clock or disk fault is awaited for only two seconds. If
+    /// the nodes stall for that long, the fault is doubtful, but still has to be removed.
+    fn is_in_force(&self, kind: &str) -> bool {
         let made = format!(r#""injected":{{"fault":{{"{kind}""#);
-        self.history().lines().any(|line| line.contains(&made) && line.contains("installed"))
+        let counts = |line: &str| line.contains("installed") || kind != "cut" && line.contains("doubtful");
+        self.history().lines().any(|line| line.contains(&made) && counts(line))
     }
 
     /// Returns whether a node has reported the clock offset that was injected.

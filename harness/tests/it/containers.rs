@@ -378,12 +378,15 @@ impl FaultyContainers {
         let controller =
             command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the program starts");
         let faulty = FaultyContainers { containers, before, controller, store };
-        wait_until("every container has a fault", || {
-            faulty.differences().iter().all(|what| !what.is_empty())
+        // Reading the state traces the containers. A process has only one tracer, so the clock fault would be skipped meanwhile.
+        wait_until("the clock fault has a result", || {
+            let history = fs::read_to_string(faulty.store.path().join("latest/history.jsonl"));
+            history.is_ok_and(|history| history.contains(r#""injected":{"fault":{"skew""#))
         });
-        wait_until("n3 has wrong clocks", || faulty.differs(3, "wrong clocks"));
-        for (node, what) in [(1, "stopped"), (2, "freeze"), (3, "cpu."), (4, "runs"), (5, "memory.")] {
-            assert!(faulty.differs(node, what), "n{node}, {what}: {:?}", faulty.differences());
+        let faults =
+            [(1, "stopped"), (2, "freeze"), (3, "cpu."), (3, "wrong clocks"), (4, "runs"), (5, "memory.")];
+        for (node, what) in faults {
+            wait_until(&format!("n{node} differs in {what:?}"), || faulty.differs(node, what));
         }
         faulty
     }
@@ -405,12 +408,13 @@ impl FaultyContainers {
     }
 
     fn wait_until_restored(&self) {
-        wait_until("everything is as it was before", || self.differences().concat().is_empty());
         let prefix = format!("tribunal-{}-", self.controller.id());
-        let undo_logs = fs::read_dir("/var/lib/tribunal").into_iter().flatten().flatten();
-        let undo_logs =
-            undo_logs.filter(|undo_log| undo_log.file_name().to_string_lossy().starts_with(&prefix)).count();
-        assert_eq!(undo_logs, 0);
+        // It is removed after the last repair. Until then, reading the state could keep the warden from tracing a container.
+        wait_until("the undo log is removed", || {
+            let mut undo_logs = fs::read_dir("/var/lib/tribunal").into_iter().flatten().flatten();
+            !undo_logs.any(|undo_log| undo_log.file_name().to_string_lossy().starts_with(&prefix))
+        });
+        wait_until("everything is as it was before", || self.differences().concat().is_empty());
         wait_until("no process reads the output of a container", || {
             processes(&[" logs --follow ", &self.containers.name]).is_empty()
         });

@@ -1,5 +1,6 @@
 //! Power cuts and disk faults under real processes.
 
+use crate::test_program::wait_until;
 use cluster::{Cluster, ClusterEvent};
 use history::{
     Call, DiskFault, Fault, FaultKind, FileCorruption, Injection, Key, NodeId, Outcome, ProcessId, Reply,
@@ -123,7 +124,13 @@ impl TestCluster {
     /// Returns the leader after it has served a write.
     fn settled_leader(&mut self) -> NodeId {
         self.write_for(Duration::ZERO);
-        self.leader()
+        // No leader is known during an election, or after the leader was late with its status.
+        let mut leader = None;
+        wait_until("a node reports to be leader", || {
+            leader = self.cluster.primaries().first().copied();
+            leader.is_some()
+        });
+        leader.expect("it was waited for")
     }
 
     fn leader(&self) -> NodeId {

@@ -18,11 +18,16 @@ fn history(store: &Path) -> String {
     fs::read_to_string(store.join("latest/history.jsonl")).unwrap_or_default()
 }
 
+/// Returns how many operations have succeeded in the latest run.
+fn successes(store: &Path) -> usize {
+    history(store).matches(r#""outcome":{"ok""#).count()
+}
+
 /// Starts a long run and returns once a good part of its history is written.
 fn start_long_run(store: &Path, args: &[&str]) -> Child {
     let args = [&["test", "raft", "--on", "local", "--time-limit", "10m", "--rate", "300"], args].concat();
     let child = tribunal(&args, store).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    wait_until("a run that is under way", || history(store).lines().count() > 600);
+    wait_until("a run that is under way", || successes(store) > 200);
     wait_until("a moment at which no node is killed", || processes_of(store).len() == 5);
     child.expect("the program starts")
 }
@@ -169,8 +174,7 @@ fn after_a_killed_controller_nodes_exit_and_the_history_can_be_checked() {
     let latest = store.path().join("latest");
     let ended = run(&["check", latest.to_str().unwrap()], store.path());
     assert_eq!(ended.code, Some(2), "cut short, so unknown: {}", ended.transcript());
-    let ok = history(store.path()).matches(r#""outcome":{"ok""#).count();
-    assert!(ok > 100 && ended.out.contains("linearizable"), "{}", ended.transcript());
+    assert!(successes(store.path()) > 100 && ended.out.contains("linearizable"), "{}", ended.transcript());
     assert!(ended.out.contains("\nUNKNOWN "), "{}", ended.transcript());
 }
 

@@ -228,7 +228,13 @@ fn a_mistake_in_a_definition_is_an_error_with_its_cause() {
         ("register = \"linearizable\"", "register = \"linear\"", 254, &["linear", "linearizable"]),
         (start, "\"no-such-program\",", 255, &["no-such-program", "No such file"]),
         (start, "\"sh\", \"-c\", \"echo bad configuration; exit 3\",", 255, &["n1", "bad configuration"]),
-        ("\"client.py\"", "\"-c\", \"print('hello')\"", 255, &["the client's setup failed", "hello"]),
+        // It reads the request first. If it had exited before that was written, its exit would be the error.
+        (
+            "\"client.py\"",
+            "\"-c\", \"input(); print('hello')\"",
+            255,
+            &["the client's setup failed", "hello"],
+        ),
         ("\"client.py\"", "\"missing.py\"", 255, &["the client exited", "missing.py"]),
     ] {
         let example = Example::new();
@@ -316,7 +322,15 @@ fn postgresql_is_serializable() {
 #[test]
 #[ignore = "real: needs Redis with Sentinel"]
 fn redis_loses_nothing_without_faults() {
-    check_short_run("test redis --workload set --nemesis none --time-limit 4s --timeout 5s --seed 1");
+    let directory = TempDir::new().expect("there is a temporary directory");
+    // Otherwise Sentinel replaces a master that stalls for a second, and that failover does lose writes.
+    let (shipped, limit) = (run(&["show", "redis"], directory.path()).out, "down-after-milliseconds main");
+    let patient = shipped.replace(&format!("{limit} 1000\n"), &format!("{limit} 60000\n"));
+    assert_ne!(patient, shipped);
+    let definition = directory.path().join("redis.toml");
+    fs::write(&definition, patient).expect("the directory is ours");
+    let options = "--workload set --nemesis none --time-limit 4s --timeout 5s --seed 1";
+    check_short_run(&format!("test {} {options}", definition.display()));
 }
 
 /// Runs every command in the section on findings, and compares the results with those that the page states.
