@@ -298,7 +298,7 @@ mod tests {
     fn a_node_is_started_stopped_continued_and_killed() {
         let directory = tempfile::tempdir().unwrap();
         let mut node = Node::new(directory.path().join("n1"));
-        let line = shell("echo $GREETING; echo there > ready; exec sleep 60");
+        let line = shell("echo $GREETING; echo there > draft; mv draft ready; exec sleep 60");
         let pid = node.start(&own_program(directory.path()), &line).unwrap();
         let deadline = Instant::now() + Duration::from_secs(10);
         while node.read_ready_file().unwrap().is_none() && Instant::now() < deadline {
@@ -355,7 +355,8 @@ mod tests {
     fn a_terminated_node_may_finish_its_work() {
         let directory = tempfile::tempdir().unwrap();
         let mut node = Node::new(directory.path().join("n1"));
-        let script = "trap 'echo goodbye; exit 0' TERM; touch ready; while :; do :; done";
+        // `touch` could still be running when the signal is sent, and the shell would log its end.
+        let script = "trap 'echo goodbye; exit 0' TERM; : > ready; while :; do :; done";
         node.start(&own_program(directory.path()), &shell(script)).unwrap();
         let deadline = Instant::now() + Duration::from_secs(10);
         while node.read_ready_file().unwrap().is_none() && Instant::now() < deadline {

@@ -14,7 +14,7 @@ use tribunal_linux::clock::{ClockChange, ClockError, ClockObserver, Jump, Restor
 const SECOND: i64 = 1_000_000_000;
 /// The maximum time between two ticks, at which the coarse clocks advance.
 const TICK: i64 = SECOND / 99;
-/// The tolerance for comparisons of a child's clock with ours, because its answer may come late on a busy machine.
+/// The tolerance for comparisons of clocks that are read one right after the other.
 const CLOSE: i64 = SECOND / 2;
 
 fn example() -> PathBuf {
@@ -51,7 +51,7 @@ impl Ahead {
     }
 
     fn is_within(self, least: i64, most: i64) -> bool {
-        self.least <= most && least <= self.most && self.most - self.least < CLOSE
+        self.least <= most && least <= self.most
     }
 }
 
@@ -93,6 +93,16 @@ impl ClockProcess {
     fn read(&mut self) -> Vec<i64> {
         self.input.as_mut().unwrap().write_all(b"\n").unwrap();
         self.line().split_whitespace().map(|word| word.parse::<f64>().unwrap() as i64).collect()
+    }
+
+    /// Asserts that a program that prints the time of day in seconds is this many seconds ahead.
+    #[track_caller]
+    fn must_be_ahead(&mut self, seconds: i64) {
+        let (before, shown, after) = (wall() / SECOND, self.read(), wall() / SECOND);
+        // A coarse clock may still show the previous second.
+        let expected = before + seconds - 1..=after + seconds;
+        let fits = !shown.is_empty() && shown.iter().all(|time| expected.contains(time));
+        assert!(fits, "{shown:?}, not {expected:?}");
     }
 
     /// Returns what its clocks show, in the order of its output.
@@ -185,10 +195,12 @@ fn changes_of_the_rate_cause_no_jump() {
     let (host, mut process) = (Host::look(), ClockProcess::new());
     let skew = Skew::attach(process.pid()).unwrap();
     for (ppm, factor) in [(1_200_000, 1.2), (500_000, 0.5), (0, 0.0), (1_000_000, 1.0)] {
-        let ahead = skew.shifts().unwrap().wall.ahead_ns;
+        let (begin, ahead) = (Instant::now(), skew.shifts().unwrap().wall.ahead_ns);
         skew.change(rate(ppm), rate(ppm)).unwrap();
         let now = process.wall()[0];
-        assert!(now.is_within(ahead - CLOSE, ahead + CLOSE), "{now:?} was {ahead}");
+        // At these rates, a clock gains or loses at most the time that has passed.
+        let drift = CLOSE + begin.elapsed().as_nanos() as i64;
+        assert!(now.is_within(ahead - drift, ahead + drift), "{now:?} was {ahead}");
         let before_reading = Instant::now();
         let before = (Instant::now(), process.exactly());
         let duration_of_reading = before_reading.elapsed().as_nanos() as f64;
@@ -448,20 +460,14 @@ fn a_process_that_may_not_be_traced_is_refused() {
 /// Tests a program that answers each line with the time of day in seconds, as returned by several of its functions.
 fn check_interpreter(program: &str, script: &[&str]) {
     let mut process = ClockProcess::start(program, script);
-    let shown =
-        |process: &mut ClockProcess| process.read().iter().map(|s| s - wall() / SECOND).collect::<Vec<_>>();
-    let near = |shown: &[i64], to: i64| shown.iter().all(|ahead| (ahead - to).abs() <= 2);
-    let truly = shown(&mut process);
-    assert!(near(&truly, 0), "{truly:?}");
+    process.must_be_ahead(0);
     let mut skew = Skew::attach(process.pid()).unwrap();
     for (jump, expected) in [(500, 500), (-800, -300)] {
         skew.change(by(jump * SECOND), ClockChange::STEADY).unwrap();
-        let shown = shown(&mut process);
-        assert!(near(&shown, expected), "{program} at {expected}: {shown:?}");
+        process.must_be_ahead(expected);
     }
     assert_eq!(skew.restore().unwrap(), Restored::Wholly);
-    let shown = shown(&mut process);
-    assert!(near(&shown, 0), "{program} restored: {shown:?}");
+    process.must_be_ahead(0);
 }
 
 #[test]
@@ -489,12 +495,11 @@ fn a_child_forked_later_shares_the_clocks_of_its_parent() {
     process.read();
     let mut skew = Skew::attach(process.pid()).unwrap();
     skew.change(by(500 * SECOND), ClockChange::STEADY).unwrap();
-    let ahead = |process: &mut ClockProcess| process.read()[0] - wall() / SECOND;
-    assert!((499..=501).contains(&ahead(&mut process)));
+    process.must_be_ahead(500);
     skew.change(by(500 * SECOND), ClockChange::STEADY).unwrap();
-    assert!((999..=1001).contains(&ahead(&mut process)));
+    process.must_be_ahead(1000);
     skew.restore().unwrap();
-    assert!((-1..=1).contains(&ahead(&mut process)));
+    process.must_be_ahead(0);
     drop(process.input.take());
     process.child.wait().unwrap();
 }

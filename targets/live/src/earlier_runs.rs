@@ -63,15 +63,19 @@ mod tests {
     use super::*;
     use std::cell::Cell;
     use std::fs;
+    use std::io::Read;
     use std::path::Path;
     use std::process::{Child, Command, Stdio};
 
     /// Starts a shell script in this directory with the arguments of a warden whose controller does not exist.
     fn start_warden(directory: &Path, script: &str) -> Child {
-        fs::write(directory.join("warden"), script).unwrap();
+        fs::write(directory.join("warden"), format!("echo\n{script}")).unwrap();
         let mut command = Command::new("sh");
         command.args(["warden", "--controller", &u32::MAX.to_string()]).current_dir(directory);
-        command.stdin(Stdio::piped()).spawn().unwrap()
+        let mut warden = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        // `spawn` may return before the kernel shows the new command line.
+        warden.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        warden
     }
 
     #[test]

@@ -7,13 +7,13 @@
 mod toy;
 
 use cluster::Cluster;
-use history::{FailReason, Fault, FaultKind, Link, LinkFault, Outcome, Pressure, Reply, Value};
+use history::{Call, FailReason, Fault, FaultKind, Key, Link, LinkFault, Outcome, Pressure, Reply, Value};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use toy::{Bench, Toy, cut, installed, kill, link, nodes, start, wait_until};
+use toy::{Bench, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, start, wait_until};
 use tribunal_live::{DOCKER_LABEL, DockerCluster, DockerOptions, DockerPlatform};
 
 /// The tests count what is in the engine, so only one may run at a time.
@@ -183,9 +183,11 @@ fn a_container_is_frozen_and_limited_by_its_own_control_group() {
     let (_alone, options) = use_engine();
     let mut bench = bench(&options, 2);
     let press = |node, pressure| Fault::Press { nodes: nodes([node]), pressure };
+    bench.connect_clients(1, 1);
     let frozen = installed(bench.inject(press(1, Pressure::Freeze)));
     assert_eq!(frozen, "n1's control group is frozen");
-    assert!(matches!(bench.read(1), Outcome::Unknown(_)), "a frozen node does not answer");
+    let read = bench.call(1, Call::Read { key: Key(0) }, SHORT_TIMEOUT);
+    assert!(read.is_unknown(), "a frozen node does not answer");
     assert_eq!(bench.repair(FaultKind::Pressure), "n1 has no resource limit any more");
     assert_eq!(bench.read(1), Outcome::Ok(Reply::Read(Some(Value(0)))));
     // A frozen node can be killed, and is not frozen after its restart.

@@ -19,7 +19,10 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
-use toy::{Bench, Toy, cut, installed, kill, link, nodes, processes, start, toy, wait_until};
+use toy::{
+    Bench, CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy,
+    wait_until,
+};
 use tribunal_live::LocalCluster;
 
 const UNREACHABLE: Outcome = Outcome::Fail(FailReason::Unreachable);
@@ -28,7 +31,7 @@ const UNREACHABLE: Outcome = Outcome::Fail(FailReason::Unreachable);
 fn a_cluster_serves_clients_follows_redirects_and_leaves_nothing_behind() {
     let mut bench = Bench::<LocalCluster>::start(3);
     assert_eq!(bench.processes(), 3);
-    assert_eq!(bench.cluster.primaries(), nodes([1]));
+    wait_until(|| bench.cluster.primaries() == nodes([1]));
     assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done));
     assert_eq!(bench.read(3), Outcome::Ok(Reply::Read(Some(Value(5)))), "n3 redirects to n1");
     bench.cluster.stop().unwrap();
@@ -187,17 +190,21 @@ fn data_is_not_restored_if_a_later_start_of_the_node_succeeded() {
 #[test]
 fn calls_to_a_paused_node_have_an_unknown_outcome() {
     let mut bench = Bench::<LocalCluster>::start(3);
+    bench.connect_clients(1, 2);
     let pause = || Fault::Pause { nodes: nodes([1]) };
     assert!(installed(bench.inject(pause())).contains("state T"));
-    assert_eq!(bench.write(1, 5), Outcome::Unknown(UnknownReason::Timeout));
-    assert_eq!(bench.read(1), Outcome::Unknown(UnknownReason::Timeout));
+    let write = Call::Write { key: Key(0), value: Value(5) };
+    assert_eq!(bench.call(1, write, SHORT_TIMEOUT), Outcome::Unknown(UnknownReason::Timeout));
+    let read = Call::Read { key: Key(0) };
+    assert_eq!(bench.call(1, read, SHORT_TIMEOUT), Outcome::Unknown(UnknownReason::Timeout));
     let cas = Call::Cas { key: Key(0), expected: None, new: Value(6) };
-    assert_eq!(bench.call(1, cas), UNREACHABLE, "it has only read so far");
+    assert_eq!(bench.call(1, cas, SHORT_TIMEOUT), UNREACHABLE, "it has only read so far");
     assert_eq!(bench.cluster.primaries(), []);
     assert!(matches!(bench.inject(pause()), Injection::Skipped(why) if why.contains("paused already")));
     assert!(installed(bench.inject(Fault::Resume { nodes: nodes([1]) })).contains("is running"));
     let late = Outcome::Ok(Reply::Read(Some(Value(5))));
-    assert!((0..1000).any(|_| bench.read(1) == late), "the write takes effect later");
+    // The write takes effect later.
+    wait_until(|| bench.read(1) == late);
 
     installed(bench.inject(pause()));
     assert!(installed(bench.inject(kill(1))).contains("SIGKILL"), "a paused node can be killed");
@@ -244,7 +251,7 @@ fn an_impairment_is_installed_when_messages_met_it() {
 fn an_unexpected_exit_is_reported_and_not_repaired() {
     let mut bench = Bench::<LocalCluster>::start(3);
     let write = Call::Write { key: Key(0), value: Value(666) };
-    bench.cluster.invoke(ProcessId(0), NodeId(1), write, Duration::from_secs(1)).unwrap();
+    bench.cluster.invoke(ProcessId(0), NodeId(1), write, CALL_TIMEOUT).unwrap();
     let (mut outcome, mut exit) = (None, None);
     while outcome.is_none() || exit.is_none() {
         match bench.next_event() {

@@ -18,7 +18,9 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use toy::{Toy, cut, installed, kill, link, nodes, processes, start, toy, wait_until};
+use toy::{
+    CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy, wait_until,
+};
 use tribunal_live::ssh::{HostLine, SshOptions, clean, probe};
 use tribunal_live::{LiveCluster, SshCluster, SshPlatform};
 
@@ -148,9 +150,9 @@ impl Bench {
         self.cluster.next(limit).unwrap().expect("an event should arrive")
     }
 
-    fn call(&mut self, node: u16, call: Call) -> Outcome {
+    fn call(&mut self, node: u16, call: Call, timeout: Duration) -> Outcome {
         let process = ProcessId(self.process);
-        self.cluster.invoke(process, NodeId(node), call, Duration::from_millis(500)).unwrap();
+        self.cluster.invoke(process, NodeId(node), call, timeout).unwrap();
         match self.next_event() {
             ClusterEvent::Completed { process: done, outcome } if done == process => {
                 self.process += u32::from(outcome.is_unknown());
@@ -161,7 +163,12 @@ impl Bench {
     }
 
     fn write(&mut self, node: u16, value: i64) -> Outcome {
-        self.call(node, Call::Write { key: Key(0), value: Value(value) })
+        self.call(node, Call::Write { key: Key(0), value: Value(value) }, CALL_TIMEOUT)
+    }
+
+    /// Returns whether a write to a node gets no answer. The client must be connected to that node already.
+    fn write_times_out(&mut self, node: u16) -> bool {
+        self.call(node, Call::Write { key: Key(0), value: Value(8) }, SHORT_TIMEOUT).is_unknown()
     }
 
     fn inject(&mut self, fault: Fault) -> Injection {
@@ -318,9 +325,12 @@ fn serves(machines: &Path) {
     let begin = Instant::now();
     let mut bench = start_cluster(machines);
     println!("five nodes were deployed and started in {:.2} s", begin.elapsed().as_secs_f64());
-    assert_eq!(bench.cluster.primaries(), nodes([1]));
+    wait_until(|| bench.cluster.primaries() == nodes([1]));
     assert_eq!(bench.write(3, 5), Outcome::Ok(Reply::Done), "n3 redirects to n1");
-    assert_eq!(bench.call(5, Call::Read { key: Key(0) }), Outcome::Ok(Reply::Read(Some(Value(5)))));
+    assert_eq!(
+        bench.call(5, Call::Read { key: Key(0) }, CALL_TIMEOUT),
+        Outcome::Ok(Reply::Read(Some(Value(5))))
+    );
     let directories = || on(2, &format!("ls {REMOTE_DIR}/runs"));
     assert!(directories().lines().all(|name| name.ends_with("-n2")), "each node runs on its own host");
     assert_eq!(directories().lines().count(), 1);
@@ -364,7 +374,7 @@ fn killed_and_paused_nodes(machines: &Path) {
     assert_eq!(bench.write(1, 7), Outcome::Ok(Reply::Done));
     let evidence = installed(bench.inject(Fault::Pause { nodes: nodes([1]) }));
     assert!(evidence.contains("stopped (state T)"), "{evidence}");
-    assert!(bench.write(1, 8).is_unknown());
+    assert!(bench.write_times_out(1));
     installed(bench.inject(Fault::Repair { kind: FaultKind::Pause }));
     assert_eq!(bench.write(1, 9), Outcome::Ok(Reply::Done));
     assert!(matches!(
@@ -375,7 +385,7 @@ fn killed_and_paused_nodes(machines: &Path) {
 
     let process = ProcessId(99);
     let write = Call::Write { key: Key(0), value: Value(666) };
-    bench.cluster.invoke(process, NodeId(1), write, Duration::from_millis(500)).unwrap();
+    bench.cluster.invoke(process, NodeId(1), write, CALL_TIMEOUT).unwrap();
     let both = [bench.next_event(), bench.next_event()];
     let reported = both.iter().any(|arrival| {
         matches!(arrival, ClusterEvent::Exited { node: NodeId(1), how } if how.contains("exit requested by a write of 666"))
@@ -396,6 +406,7 @@ fn groups() -> String {
 
 fn pressure(machines: &Path) {
     let mut bench = start_cluster(machines);
+    assert_eq!(bench.write(1, 7), Outcome::Ok(Reply::Done));
     let press = |node, pressure| Fault::Press { nodes: nodes([node]), pressure };
     // A limit of one thousandth affects even a node that does almost nothing.
     let busy = installed(bench.inject(press(1, Pressure::Cpu { permille: 1 })));
@@ -405,7 +416,7 @@ fn pressure(machines: &Path) {
     let evidence = installed(bench.inject(press(1, Pressure::Freeze)));
     assert_eq!(evidence, "n1's control group is frozen");
     assert_eq!(groups().lines().count(), 1, "{}", groups());
-    assert!(bench.write(1, 8).is_unknown());
+    assert!(bench.write_times_out(1));
     let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Pressure }));
     assert_eq!(evidence, "n1 has no resource limit any more");
     assert_eq!(groups(), "");
@@ -540,16 +551,14 @@ fn lost_at_the_end(machines: &Path) {
 fn lost(machines: &Path) {
     let mut bench = start_cluster(machines);
     installed(bench.inject(cut(vec![link(1, 2)])));
+    // Each process of the node writes the file anew. Unlike the outage, that cannot be missed.
+    let ready_since = || on(2, &format!("stat -c %y {REMOTE_DIR}/runs/*/ready"));
+    let first_start = ready_since();
+    assert_ne!(first_start, "");
     disconnect(2);
     let begin = Instant::now();
-    let within =
-        |limit| assert!(begin.elapsed() < Duration::from_secs(limit), "n2 did not change its state in time");
-    while bench.write(2, 1) == Outcome::Ok(Reply::Done) {
-        within(10);
-    }
-    while bench.write(2, 1) != Outcome::Ok(Reply::Done) {
-        within(20);
-    }
+    wait_until(|| ready_since() != first_start);
+    wait_until(|| bench.write(2, 1) == Outcome::Ok(Reply::Done));
     println!("n2 was restarted {:.2} s after its connection was lost", begin.elapsed().as_secs_f64());
     // The cut was installed again after the reconnect.
     let again = installed(bench.inject(cut(vec![link(1, 2)])));

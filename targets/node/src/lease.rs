@@ -80,15 +80,18 @@ mod tests {
     fn a_lease_expires_only_without_renewals() {
         let lease = Lease::begin(None).unwrap();
         let renewing = lease.clone();
-        let begin = Instant::now();
-        let renewals = thread::spawn(move || {
-            for _ in 0..10 {
-                renewing.renew();
-                thread::sleep(Duration::from_millis(20));
-            }
-        });
-        assert_eq!(lease.await_end(Duration::from_millis(10)), Duration::from_millis(200));
-        assert!(renewals.is_finished(), "the lease expired while it was still being renewed");
-        assert!(begin.elapsed() >= Duration::from_millis(350), "{:?}", begin.elapsed());
+        // Returns the times before and after the renewal.
+        let renew = move |_| {
+            thread::sleep(Duration::from_millis(20));
+            let before = Instant::now();
+            renewing.renew();
+            (before, Instant::now())
+        };
+        let renewals = thread::spawn(move || (0..10).map(renew).collect::<Vec<_>>());
+        let length = Duration::from_millis(200);
+        assert_eq!(lease.await_end(Duration::from_millis(10)), length);
+        let (end, renewals) = (Instant::now(), renewals.join().unwrap());
+        let was_late = renewals.windows(2).any(|pair| pair[1].1 - pair[0].0 >= length);
+        assert!(was_late || end >= renewals[9].0 + length, "it expired at {end:?}, despite {renewals:?}");
     }
 }

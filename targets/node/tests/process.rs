@@ -254,13 +254,13 @@ fn the_node_listens_at_the_given_address_or_reports_an_error() {
     let (code, log) = dir.fail(&["--listen", "127.0.0.2", "--ports", &format!("0,{port},0")]);
     assert_eq!(code, 1);
     assert!(log.contains(&format!("cannot listen on 127.0.0.2:{port}")), "{log}");
-    drop(taken);
+    // Another address, because a child of another test may keep `taken` open after it is dropped.
     let dir = TestDir::new();
-    let args = ["--listen", "127.0.0.2", "--ports", &format!("0,{port},0")];
+    let args = ["--listen", "127.0.0.3", "--ports", &format!("0,{port},0")];
     let child = dir.command("", &args).spawn().unwrap();
     let addresses = wait_for(|| fs::read_to_string(dir.path("ready")).ok()).parse().unwrap();
     let node = Node { child, addresses };
-    assert_eq!(node.addresses.clients, SocketAddr::from(([127, 0, 0, 2], port)));
+    assert_eq!(node.addresses.clients, SocketAddr::from(([127, 0, 0, 3], port)));
     wait_for(|| node.report().filter(|report| report.leads));
     assert_eq!(node.write(1).unwrap(), Outcome::Ok(Reply::Done));
 }
@@ -284,8 +284,15 @@ fn the_node_exits_when_its_lease_expires() {
     let child = dir.command("", &["--lease-ms", "400"]).spawn().unwrap();
     let addresses = wait_for(|| fs::read_to_string(dir.path("ready")).ok()).parse().unwrap();
     let node = Node { child, addresses };
+    let mut renewed = Instant::now();
     for _ in 0..30 {
-        assert!(node.report().is_some(), "status requests renew the lease");
+        let requested = Instant::now();
+        if node.report().is_none() {
+            // On a busy machine, a request may be too late.
+            assert!(renewed.elapsed() >= Duration::from_millis(400), "status requests renew the lease");
+            break;
+        }
+        renewed = requested;
         sleep(Duration::from_millis(30));
     }
     assert_eq!(node.exit_code(), Some(1));

@@ -521,7 +521,6 @@ fn a_process_killed_while_it_waits_for_its_own_disk_can_end() {
     fs::create_dir(&data).unwrap();
     let mut process = in_subprocess("a_process_killed_while_it_waits_for_its_own_disk_can_end", &data);
     wait_until(|| place.path().join("waiting").exists());
-    std::thread::sleep(Duration::from_millis(100));
     process.kill().unwrap();
     wait_until(|| leftovers().unwrap().contains(&data));
     std::thread::sleep(Duration::from_millis(100));
@@ -537,8 +536,10 @@ fn wait_for_its_own_disk(data: &Path) {
     disk.set_faults(DiskFaults { sync_delay: Duration::from_secs(60), ..DiskFaults::default() }).unwrap();
     let mut file = File::create(data.join("file")).unwrap();
     file.write_all(b"content").unwrap();
+    let sync = std::thread::spawn(move || file.sync_all());
+    wait_until(|| disk.counters().delayed_syncs == 1);
     fs::write(data.with_file_name("waiting"), b"").unwrap();
-    file.sync_all().unwrap();
+    sync.join().unwrap().unwrap();
 }
 
 fn wait_until(mut what: impl FnMut() -> bool) {

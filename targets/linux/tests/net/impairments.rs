@@ -1,6 +1,6 @@
 //! Impaired links. What arrives is compared with the counters, and with the clock only where it must be.
 
-use crate::wires::{SOON, Wires};
+use crate::wires::{PATIENCE, Wires};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tribunal_linux::net::{FrameCounts, Impairment, MachinePair};
@@ -16,6 +16,10 @@ fn impaired(impairment: Impairment) -> Wires {
 
 fn counts(wires: &mut Wires) -> FrameCounts {
     wires.network.counts(&[THERE]).unwrap()[0]
+}
+
+fn send_many(wires: &mut Wires, count: u32) -> Vec<u32> {
+    wires.send_impaired(THERE, count, |network| network.counts(&[THERE]).unwrap()[0].met)
 }
 
 pub fn delays() {
@@ -49,7 +53,7 @@ pub fn delays() {
 
 pub fn loss_and_duplication() {
     let mut wires = impaired(Impairment { loss: 0.3, duplicate: 0.2, ..Impairment::default() });
-    let arrived = wires.send_many(THERE, 2000);
+    let arrived = send_many(&mut wires, 2000);
     let distinct = arrived.iter().collect::<BTreeSet<_>>().len() as u64;
     let FrameCounts { met, lost, duplicated, .. } = counts(&mut wires);
     // The kernel may send an ARP request now and then, and that frame can be lost or duplicated as well.
@@ -63,7 +67,7 @@ pub fn loss_and_duplication() {
 
 pub fn overtaking() {
     let mut wires = impaired(Impairment { reorder: 0.2, ..Impairment::default() });
-    let arrived = wires.send_many(THERE, 1000);
+    let arrived = send_many(&mut wires, 1000);
     let late = arrived.windows(2).filter(|pair| pair[1] < pair[0]).count() as u64;
     let reordered = counts(&mut wires).reordered;
     assert!((100..=250).contains(&reordered), "{reordered} of 1000 at 20 %");
@@ -73,7 +77,7 @@ pub fn overtaking() {
 
 pub fn corruption() {
     let mut wires = impaired(Impairment { corrupt: 0.2, ..Impairment::default() });
-    let arrived = wires.send_many(THERE, 1000).len() as u64;
+    let arrived = send_many(&mut wires, 1000).len() as u64;
     let corrupted = counts(&mut wires).corrupted;
     assert!((120..=280).contains(&corrupted), "{corrupted} of 1000 at 20 %");
     assert!((1000 - arrived).abs_diff(corrupted) <= 5, "{arrived} arrived, {corrupted} corrupted");
@@ -92,11 +96,11 @@ pub fn rate() {
 
 pub fn hold() {
     let mut wires = impaired(Impairment { hold: true, ..Impairment::default() });
-    assert_eq!(wires.send_many(THERE, 20), []);
+    assert_eq!(send_many(&mut wires, 20), []);
     let held = counts(&mut wires).held;
     assert!((20..25).contains(&held), "{held}");
     wires.network.impair(&[THERE], Impairment::default()).unwrap();
-    assert_eq!(wires.receive(1, 20, SOON), (0..20).collect::<Vec<u32>>());
+    assert_eq!(wires.receive(1, 20, PATIENCE), (0..20).collect::<Vec<u32>>());
 }
 
 pub fn cut_and_impaired() {

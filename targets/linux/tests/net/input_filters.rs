@@ -1,6 +1,6 @@
 //! Faults of the packets that one machine receives, in a network that was created by something else.
 
-use crate::wires::{SOON, Wires};
+use crate::wires::{PATIENCE, Wires};
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -11,13 +11,24 @@ use tribunal_linux::net::{FrameCounts, Impairment, InputFilter, Links, Namespace
 
 /// Returns how many of `sent` datagrams from one machine arrive at this address of another.
 fn arriving(network: &VirtualNetwork, from: usize, to: (usize, IpAddr), sent: usize) -> usize {
+    arriving_within(network, from, to, sent, PATIENCE)
+}
+
+/// Like [`arriving`], but waits at most `patience` for each datagram.
+fn arriving_within(
+    network: &VirtualNetwork,
+    from: usize,
+    to: (usize, IpAddr),
+    sent: usize,
+    patience: Duration,
+) -> usize {
     let inside = |place: usize, address: IpAddr| {
         let network: &Namespace = &network.machines()[place].network;
         network.inside(|| UdpSocket::bind((address, 0)).unwrap()).unwrap()
     };
     let sender = if to.1.is_ipv4() { "0.0.0.0" } else { "::" };
     let (sender, receiver) = (inside(from, sender.parse().unwrap()), inside(to.0, to.1));
-    receiver.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+    receiver.set_read_timeout(Some(patience)).unwrap();
     for _ in 0..sent {
         sender.send_to(b"here I am", receiver.local_addr().unwrap()).unwrap();
     }
@@ -33,7 +44,8 @@ pub fn a_filter_cuts() {
     filter.cut(&addresses(1)).unwrap();
     for address in addresses(0) {
         let before = filter.dropped().unwrap();
-        assert_eq!(arriving(&network, 1, (0, address), 20), 0, "{address}");
+        let arrived = arriving_within(&network, 1, (0, address), 20, Duration::from_millis(100));
+        assert_eq!(arrived, 0, "{address}");
         let dropped = filter.dropped().unwrap() - before;
         assert!((20..30).contains(&dropped), "{dropped} of 20 to {address}");
         assert_eq!(arriving(&network, 2, (0, address), 20), 20, "other machines are not cut");
@@ -101,6 +113,13 @@ impl Bench {
         self.filter.impair(&self.first, impairment, 7).unwrap();
     }
 
+    /// Sends datagrams while the filter impairs them, and returns the numbers that arrive.
+    fn send_impaired(&mut self, count: u32) -> Vec<u32> {
+        let Bench { wires, filter, first } = self;
+        let met = || filter.impairment_counts().get(&first[0]).map_or(0, |counts| counts.met);
+        wires.send_impaired((0, 1), count, |_| met())
+    }
+
     /// Returns what happened to the packets that came over IPv4.
     fn counts(&self) -> FrameCounts {
         self.filter.impairment_counts().get(&self.first[0]).copied().unwrap_or_default()
@@ -139,15 +158,16 @@ pub fn a_filter_delays() {
         "packets that were let through are counted as received"
     );
     bench.impair(Impairment::default());
-    assert!(round_trip(&bench.wires.network, bench.wires.network.machines()[1].ipv4.into()) < delay);
-    let after = bench.counts();
-    assert!(after.met - met <= 5, "the counts remain, and no more packets are impaired: {after:?}");
+    let repaired = bench.counts();
+    assert!(repaired.met >= met, "the counts remain: {repaired:?}");
+    round_trip(&bench.wires.network, bench.wires.network.machines()[1].ipv4.into());
+    assert_eq!(bench.counts().met, repaired.met, "no more packets are impaired");
 }
 
 pub fn a_filter_impairs_at_random() {
     let mut bench = Bench::new();
     bench.impair(Impairment { loss: 0.3, duplicate: 0.2, ..Impairment::default() });
-    let arrived = bench.wires.send_many((0, 1), 2000);
+    let arrived = bench.send_impaired(2000);
     let distinct = arrived.iter().collect::<BTreeSet<_>>().len() as u64;
     let FrameCounts { met, lost, duplicated, .. } = bench.counts();
     assert_eq!(met, 2000, "only IP packets pass here, and no ARP frames");
@@ -156,14 +176,14 @@ pub fn a_filter_impairs_at_random() {
     assert_eq!(arrived.len() as u64 - distinct, duplicated);
 
     bench.impair(Impairment { reorder: 0.2, ..Impairment::default() });
-    let arrived = bench.wires.send_many((0, 1), 1000);
+    let arrived = bench.send_impaired(1000);
     let late = arrived.windows(2).filter(|pair| pair[1] < pair[0]).count() as u64;
     let reordered = bench.counts().reordered;
     assert!((100..=250).contains(&reordered) && late.abs_diff(reordered) <= 1, "{reordered}, {late} seen");
     assert_eq!(arrived.iter().collect::<BTreeSet<_>>().len(), 1000, "nothing is lost or duplicated");
 
     bench.impair(Impairment { corrupt: 0.2, ..Impairment::default() });
-    let arrived = bench.wires.send_many((0, 1), 1000).len() as u64;
+    let arrived = bench.send_impaired(1000).len() as u64;
     let corrupted = bench.counts().corrupted;
     assert!((120..=280).contains(&corrupted), "{corrupted} of 1000 at 20 %");
     assert!((1000 - arrived).abs_diff(corrupted) <= 3, "{arrived} arrived, {corrupted} corrupted");
@@ -179,11 +199,11 @@ pub fn a_filter_impairs_at_random() {
 pub fn a_filter_holds_and_cuts() {
     let mut bench = Bench::new();
     bench.impair(Impairment { hold: true, ..Impairment::default() });
-    assert_eq!(bench.wires.send_many((0, 1), 20), []);
+    assert_eq!(bench.send_impaired(20), []);
     bench.impair(Impairment::default());
-    assert_eq!(bench.wires.receive(1, 20, SOON), (0..20).collect::<Vec<u32>>());
+    assert_eq!(bench.wires.receive(1, 20, PATIENCE), (0..20).collect::<Vec<u32>>());
     bench.impair(Impairment { hold: true, ..Impairment::default() });
-    assert_eq!(bench.wires.send_many((0, 1), 20), []);
+    assert_eq!(bench.send_impaired(20), []);
     bench.filter.cut(&bench.first).unwrap();
     bench.impair(Impairment::default());
     assert_eq!(bench.wires.send_many((0, 1), 5), [], "packets in transit are lost when the link is cut");

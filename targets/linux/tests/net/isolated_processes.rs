@@ -76,8 +76,8 @@ pub fn ends() {
     assert_eq!(run("kill -SEGV $$").signal(), Some(11));
     assert_eq!(run("kill -KILL $$").signal(), Some(9));
     // Orphans are killed when the program ends.
-    assert_eq!(run("sleep 97531 & exit 0").code(), Some(0));
-    soon("orphans", || running("97531") == 0);
+    assert_eq!(run(&format!("sleep {} & exit 0", own_sleep())).code(), Some(0));
+    soon("orphans", || running(&own_sleep()) == 0);
     let network = Namespace::create().unwrap();
     let missing = || IsolatedProcess::start(Command::new("/no/such/program"), "n7", &network).map(|_| ());
     let error = thread::scope(|scope| scope.spawn(missing).join()).unwrap().unwrap_err();
@@ -88,39 +88,41 @@ pub fn kill() {
     let (sender, first) = mpsc::channel();
     let cell = thread::spawn(move || {
         let network = Namespace::create().unwrap();
-        let script = "setsid sleep 97532 & sleep 97532 & sleep 97532";
-        let mut cell = IsolatedProcess::start(shell(script), "n7", &network).unwrap();
+        let script = format!("setsid sleep {0} & sleep {0} & sleep {0}", own_sleep());
+        let mut cell = IsolatedProcess::start(shell(&script), "n7", &network).unwrap();
         sender.send(cell.id()).unwrap();
         cell.wait().unwrap()
     });
-    soon("three sleepers", || running("97532") == 3);
+    soon("three sleepers", || running(&own_sleep()) == 3);
     let first = first.recv().unwrap().to_string();
     assert!(Command::new("/bin/kill").args(["-KILL", &first]).status().unwrap().success());
     assert_eq!(cell.join().unwrap().signal(), Some(9));
-    assert_eq!(running("97532"), 0, "every process has ended before the init is reaped");
+    assert_eq!(running(&own_sleep()), 0, "every process has ended before the init is reaped");
 }
 
 pub fn kill_from_its_thread() {
     let killed = thread::spawn(|| {
         let network = Namespace::create().unwrap();
-        let mut cell = IsolatedProcess::start(shell("sleep 97535; exit"), "n7", &network).unwrap();
+        let script = format!("sleep {}; exit", own_sleep());
+        let mut cell = IsolatedProcess::start(shell(&script), "n7", &network).unwrap();
         process::signal_all(cell.id(), 9).expect("the thread should see the process that it started");
         cell.wait().unwrap()
     });
     assert_eq!(killed.join().unwrap().signal(), Some(9));
-    assert_eq!(running("97535"), 0);
+    assert_eq!(running(&own_sleep()), 0);
 }
 
 pub fn thread() {
     let start = || {
         let network = Namespace::create().unwrap();
-        let cell = IsolatedProcess::start(shell("sleep 97533; exit"), "n7", &network).unwrap();
-        soon("a sleeper", || running("97533") == 1);
+        let script = format!("sleep {}; exit", own_sleep());
+        let cell = IsolatedProcess::start(shell(&script), "n7", &network).unwrap();
+        soon("a sleeper", || running(&own_sleep()) == 1);
         cell
     };
     let mut cell = thread::spawn(start).join().unwrap();
     assert_eq!(cell.wait().unwrap().signal(), Some(9));
-    assert_eq!(running("97533"), 0);
+    assert_eq!(running(&own_sleep()), 0);
 }
 
 pub fn controller() {
@@ -139,12 +141,17 @@ fn sleep_of(controller: u32) -> String {
     format!("97534.{controller}")
 }
 
+/// Returns that argument for the processes that this test starts.
+fn own_sleep() -> String {
+    sleep_of(std::process::id())
+}
+
 /// Runs in the subprocess that the test before starts and kills.
 pub fn wait_to_be_killed(directory: &Path) {
     let mut network = VirtualNetwork::build(3, 7).unwrap();
     let pairs = network.pairs();
     network.cut(&pairs).unwrap();
-    let seconds = sleep_of(std::process::id());
+    let seconds = own_sleep();
     thread::scope(|scope| {
         for machine in network.machines() {
             scope.spawn(|| {

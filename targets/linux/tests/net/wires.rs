@@ -13,7 +13,9 @@ pub struct Wires {
 }
 
 /// Long enough for a frame to arrive on a busy machine.
-pub const SOON: Duration = Duration::from_millis(400);
+const SOON: Duration = Duration::from_millis(400);
+/// How long to wait for a frame that must arrive.
+pub const PATIENCE: Duration = Duration::from_secs(10);
 
 impl Wires {
     pub fn new(machines: usize) -> Wires {
@@ -61,15 +63,42 @@ impl Wires {
         arrived
     }
 
+    /// Like [`Wires::send_many`], for an impaired link. `met` returns how many frames have met the impairment. The sender waits
+    /// for the thread that impairs them, which may stall for longer than [`SOON`], or until a buffer overflows.
+    pub fn send_impaired(
+        &mut self,
+        pair: MachinePair,
+        count: u32,
+        met: impl Fn(&mut VirtualNetwork) -> u64,
+    ) -> Vec<u32> {
+        let (mut arrived, before) = (Vec::new(), met(&mut self.network));
+        for number in 0..count {
+            self.send(pair, number);
+            if number % 16 == 15 || number + 1 == count {
+                let deadline = Instant::now() + PATIENCE;
+                while met(&mut self.network) <= before + u64::from(number) {
+                    assert!(Instant::now() < deadline, "not all datagrams up to {number} met the impairment");
+                    sleep(Duration::from_millis(1));
+                }
+                arrived.extend(std::iter::from_fn(|| receive(&self.four[pair.1])).map(|(number, _)| number));
+            }
+        }
+        arrived.extend(self.receive(pair.1, usize::MAX, SOON));
+        arrived
+    }
+
     /// Returns the numbers that arrive until there are `count`, or nothing has arrived for `patience`.
     pub fn receive(&self, at: usize, count: usize, patience: Duration) -> Vec<u32> {
         let (mut numbers, mut last) = (Vec::new(), Instant::now());
-        while numbers.len() < count && last.elapsed() < patience {
+        while numbers.len() < count {
+            // Checked first, so that what has arrived during a stall is still read.
+            let is_over = last.elapsed() >= patience;
             match receive(&self.four[at]) {
                 Some((number, _)) => {
                     numbers.push(number);
                     last = Instant::now();
                 }
+                None if is_over => break,
                 None => sleep(Duration::from_millis(1)),
             }
         }
@@ -96,8 +125,9 @@ fn reached(sockets: &[UdpSocket], pairs: &[MachinePair]) -> Vec<MachinePair> {
         // A datagram that cannot be sent does not arrive.
         let _sent = sockets[*from].send_to(&number.to_be_bytes(), sockets[*to].local_addr().unwrap());
     }
-    let (mut reached, mut last) = (Vec::new(), Instant::now());
-    while reached.len() < pairs.len() && last.elapsed() < SOON {
+    let (mut reached, mut last, mut is_over) = (Vec::new(), Instant::now(), false);
+    while reached.len() < pairs.len() && !is_over {
+        is_over = last.elapsed() >= SOON;
         for (to, socket) in sockets.iter().enumerate() {
             while let Some((from, _)) = receive(socket) {
                 reached.push((from as usize, to));

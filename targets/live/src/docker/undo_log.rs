@@ -417,19 +417,17 @@ mod tests {
         child.wait().unwrap();
     }
 
-    /// Whether a process is stopped, or becomes it soon.
     fn is_stopped(process: Process) -> bool {
-        let (pid, deadline) =
-            (Pid::from_raw(process.pid.cast_signed()), Instant::now() + Duration::from_secs(1));
-        while process::is_stopped(pid) != Some(true) && Instant::now() < deadline {
-            sleep(Duration::from_millis(5));
-        }
-        process::is_stopped(pid) == Some(true)
+        process::is_stopped(Pid::from_raw(process.pid.cast_signed())) == Some(true)
     }
 
     fn stop(process: Process) {
         process::signal(Pid::from_raw(process.pid.cast_signed()), Signal::SIGSTOP).unwrap();
-        assert!(is_stopped(process));
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while !is_stopped(process) {
+            assert!(Instant::now() < deadline, "{process:?} does not stop");
+            sleep(Duration::from_millis(5));
+        }
     }
 
     /// An engine that logs its subcommands and their last arguments. None of its containers is running.

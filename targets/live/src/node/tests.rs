@@ -114,7 +114,8 @@ fn a_long_log_may_be_copied_as_long_as_data_arrives() {
                 node.log_progress.fetch_add(1, Ordering::Relaxed);
             }
         };
-        let ((down, time), ()) = tokio::join!(wait, copy);
+        // After a stall both timers have expired, and the data must arrive first.
+        let ((), (down, time)) = tokio::join!(biased; copy, wait);
         assert!(down.is_err() && time >= Duration::from_millis(500), "{down:?} after {time:?}");
     });
 }

@@ -278,5 +278,11 @@ async fn a_dropped_proxy_leaves_no_port_and_no_connection() {
     let address = bench.proxy.address;
     drop(bench);
     assert_eq!(with_timeout(stream.read(&mut [0])).await.unwrap_or(0), 0);
-    assert!(with_timeout(TcpStream::connect(address)).await.is_err());
+    // A child of another test holds the listening socket open until it has executed its program.
+    with_timeout(async {
+        while TcpStream::connect(address).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    })
+    .await;
 }

@@ -462,19 +462,24 @@ mod tests {
         let (limit, received) = (Duration::from_millis(400), Arc::new(AtomicU64::new(0)));
         let (reply, answer) = mpsc::channel();
         let pending = PendingAnswer { answer, limit, received: Arc::clone(&received) };
+        let mut previous = Instant::now();
         let slow_connection = thread::spawn(move || {
+            let mut longest_gap = Duration::ZERO;
             for _ in 0..60 {
                 thread::sleep(Duration::from_millis(20));
+                let now = Instant::now();
                 received.fetch_add(1, Ordering::Relaxed);
+                (longest_gap, previous) = (longest_gap.max(previous.elapsed()), now);
             }
-            reply.send(Ok(Answer::Done)).unwrap();
+            let _too_late = reply.send(Ok(Answer::Done));
+            longest_gap.max(previous.elapsed())
         });
-        assert_eq!(pending.wait(), Ok(Answer::Done));
+        let (result, longest_gap) = (pending.wait(), slow_connection.join().unwrap());
+        assert!(result == Ok(Answer::Done) || longest_gap >= limit, "{result:?} after {longest_gap:?}");
 
         // Nothing arrives on this connection, which stays open.
         let (_reply, answer) = mpsc::channel();
         let pending = PendingAnswer { answer, limit, received: Arc::default() };
         assert!(pending.wait().unwrap_err().contains("sent nothing"));
-        slow_connection.join().unwrap();
     }
 }

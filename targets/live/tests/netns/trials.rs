@@ -1,7 +1,10 @@
 //! The tests.
 
 use crate::CONTROLLER;
-use crate::toy::{Bench, Toy, cut, installed, kill, link, nodes, processes, start, toy, wait_until};
+use crate::toy::{
+    Bench, CALL_TIMEOUT, SHORT_TIMEOUT, Toy, cut, installed, kill, link, nodes, processes, start, toy,
+    wait_until,
+};
 use cluster::{Cluster, ClusterEvent};
 use history::{
     Call, FailReason, Fault, FaultKind, Injection, Key, LinkFault, NodeId, Outcome, ProcessId, Reply,
@@ -73,7 +76,8 @@ fn members(directory: &Path) -> Vec<String> {
 pub fn own_namespaces() {
     let before = traces();
     let mut bench = five();
-    assert_eq!((bench.processes(), bench.cluster.primaries()), (5, nodes([1])));
+    assert_eq!(bench.processes(), 5);
+    wait_until(|| bench.cluster.primaries() == nodes([1]));
     assert_eq!(bench.write(1, 5), Outcome::Ok(Reply::Done));
     assert_eq!(bench.read(3), Outcome::Ok(Reply::Read(Some(Value(5)))), "n3 redirects to n1");
     let during = traces();
@@ -200,14 +204,17 @@ pub fn killed() {
 
 pub fn paused() {
     let mut bench = five();
+    bench.connect_clients(1, 1);
     let pause = || Fault::Pause { nodes: nodes([1]) };
     assert!(installed(bench.inject(pause())).contains("state T"));
-    assert_eq!(bench.write(1, 5), Outcome::Unknown(UnknownReason::Timeout));
+    let write = Call::Write { key: Key(0), value: Value(5) };
+    assert_eq!(bench.call(1, write, SHORT_TIMEOUT), Outcome::Unknown(UnknownReason::Timeout));
     assert_eq!(bench.cluster.primaries(), []);
     assert!(matches!(bench.inject(pause()), Injection::Skipped(why) if why.contains("paused already")));
     assert!(installed(bench.inject(Fault::Resume { nodes: nodes([1]) })).contains("is running"));
     let late = Outcome::Ok(Reply::Read(Some(Value(5))));
-    assert!((0..1000).any(|_| bench.read(1) == late), "the write takes effect later");
+    // The write takes effect later.
+    wait_until(|| bench.read(1) == late);
     installed(bench.inject(pause()));
     assert!(installed(bench.inject(kill(1))).contains("SIGKILL"), "a paused node can be killed");
     assert_eq!(bench.repair(FaultKind::Pause), "no node was paused");
@@ -217,7 +224,7 @@ pub fn paused() {
 pub fn unexpected_exit() {
     let mut bench = five();
     let write = Call::Write { key: Key(0), value: Value(666) };
-    bench.cluster.invoke(ProcessId(0), NodeId(1), write, Duration::from_secs(1)).unwrap();
+    bench.cluster.invoke(ProcessId(0), NodeId(1), write, CALL_TIMEOUT).unwrap();
     let (mut outcome, mut exit) = (None, None);
     while outcome.is_none() || exit.is_none() {
         match bench.next_event() {

@@ -19,6 +19,13 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tribunal_live::{LiveCluster, Platform};
 
+/// The timeout of a call that should be answered.
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout of a call that cannot be answered.
+pub const SHORT_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long a test waits for something that must happen.
+const PATIENCE: Duration = Duration::from_secs(30);
+
 /// The toy system: every node stores one number, and n1 is the leader.
 pub struct Toy {
     /// The path of the toy's executable.
@@ -138,7 +145,7 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
         let mut cluster = LiveCluster::<G>::new(toy, nodes, directory.join("run"), 7);
         cluster.start().unwrap();
         cluster.inject(Fault::Pause { nodes: self::nodes([2]) }).unwrap();
-        cluster.next(cluster.now() + Duration::from_secs(5)).unwrap();
+        cluster.next(cluster.now() + PATIENCE).unwrap();
         std::fs::write(directory.join("up"), "").unwrap();
         std::thread::sleep(Duration::from_secs(60));
         std::process::exit(1)
@@ -146,14 +153,14 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
 
     /// Waits for the next event of the cluster.
     pub fn next_event(&mut self) -> ClusterEvent {
-        let limit = self.cluster.now() + Duration::from_secs(10);
+        let limit = self.cluster.now() + PATIENCE;
         self.cluster.next(limit).unwrap().expect("an event should arrive")
     }
 
     /// Sends a call to a node and returns its outcome.
-    pub fn call(&mut self, node: u16, call: Call) -> Outcome {
+    pub fn call(&mut self, node: u16, call: Call, timeout: Duration) -> Outcome {
         let process = ProcessId(self.process);
-        self.cluster.invoke(process, NodeId(node), call, Duration::from_millis(300)).unwrap();
+        self.cluster.invoke(process, NodeId(node), call, timeout).unwrap();
         match self.next_event() {
             ClusterEvent::Completed { process: done, outcome } if done == process => {
                 self.process += u32::from(outcome.is_unknown());
@@ -164,11 +171,21 @@ impl<G: Platform + Default> Bench<LiveCluster<G>> {
     }
 
     pub fn read(&mut self, node: u16) -> Outcome {
-        self.call(node, Call::Read { key: Key(0) })
+        self.call(node, Call::Read { key: Key(0) }, CALL_TIMEOUT)
     }
 
     pub fn write(&mut self, node: u16, value: i64) -> Outcome {
-        self.call(node, Call::Write { key: Key(0), value: Value(value) })
+        self.call(node, Call::Write { key: Key(0), value: Value(value) }, CALL_TIMEOUT)
+    }
+
+    /// Connects the next clients to a node. A call that times out before its client is connected has certainly failed, so
+    /// each call with [`SHORT_TIMEOUT`] needs such a client.
+    pub fn connect_clients(&mut self, node: u16, clients: u32) {
+        for _ in 0..clients {
+            assert!(self.read(node).is_ok());
+            self.process += 1;
+        }
+        self.process -= clients;
     }
 
     /// Injects a fault and returns its result.
@@ -233,9 +250,9 @@ pub fn cut(links: Vec<Link>) -> Fault {
     Fault::Cut { shape: "test".to_owned(), links }
 }
 
-/// Waits until `done` returns true, or fails after ten seconds.
-pub fn wait_until(done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(10);
+/// Waits until `done` returns true, or fails after [`PATIENCE`].
+pub fn wait_until(mut done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
     while !done() {
         assert!(Instant::now() < deadline, "timed out");
         std::thread::sleep(Duration::from_millis(5));
