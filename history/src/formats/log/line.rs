@@ -89,8 +89,10 @@ pub(super) fn operation(line: &[u8]) -> Result<Option<Found<'_>>, String> {
         let ours =
             LOGGERS.contains(&logged.logger_name.as_bytes()) && starts_operation(logged.message.as_bytes());
         ours.then(|| (Origin::Logger, Cow::Owned(logged.message.into_owned().into_bytes())))
-    } else if starts_operation(line) {
-        Some((Origin::Bare, Cow::Borrowed(line)))
+    } else if let Some(operation) =
+        Some(line).filter(|line| starts_operation(line)).or_else(|| after_line_number(line))
+    {
+        Some((Origin::Bare, Cow::Borrowed(operation)))
     } else {
         after_logger(line).map(|operation| (Origin::Logger, Cow::Borrowed(operation)))
     };
@@ -98,6 +100,13 @@ pub(super) fn operation(line: &[u8]) -> Result<Option<Found<'_>>, String> {
         str::from_utf8(operation).map_err(|_| super::super::encoding::NOT_UTF8.to_owned())?;
     }
     Ok(found)
+}
+
+/// Returns the operation after the number that an editor, `cat -n` or `grep -n` has put before its line.
+fn after_line_number(line: &[u8]) -> Option<&[u8]> {
+    let digits = line.iter().position(|byte| !byte.is_ascii_digit()).filter(|digits| *digits > 0)?;
+    let rest = line[digits + 1..].trim_ascii_start();
+    (b" \t:-".contains(&line[digits]) && starts_operation(rest)).then_some(rest)
 }
 
 /// Returns the operation after the name of a logger and the separators of the log pattern.

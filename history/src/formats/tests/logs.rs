@@ -38,6 +38,9 @@ fn every_log_pattern_is_read() {
         "\u{1b}[34mINFO \u{1b}[0;39m [jepsen worker 0] \u{1b}[36mjepsen.util\u{1b}[0m: ",
         "control_1  | INFO [jepsen worker 0] jepsen.util: ",
         "",
+        "  12 ",
+        "     7\t",
+        "129:",
     ] {
         for file in [with(before), with(before).replace('\t', "    ")] {
             let (parsed, scanned) = log(&file).unwrap();
