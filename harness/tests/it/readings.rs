@@ -224,3 +224,87 @@ fn explanations_show_only_what_the_file_has() {
 fn the_time_budget_limits_reading() {
     expect(edn("0 write 1") + &" ".repeat(18 << 20), "--time-budget 1ms", 2, &["reading it takes longer"]);
 }
+
+#[test]
+fn a_duration_takes_the_place_of_a_time() {
+    let table = |header: &str, rows: [&str; 3]| {
+        let [first, second, read] = rows;
+        format!("client,op,value,{header}\na,put,1,{first}\nb,put,2,{second}\nc,get,1,{read}\n")
+    };
+    for (header, options, stale, concurrent) in [
+        ("start_ms,duration_ms", "", ["0,3", "10,8", "20,1"], "10,9"),
+        ("t_start,took", "", ["0,3", "10,8", "20,1"], "10,9"),
+        ("start_ms,latency_us", "", ["0,3000", "10,8999", "20,1"], "10,9000"),
+        ("start_s,end_ms", "", ["0,3000", "10,19999", "20,21000"], "10,20000"),
+        ("end_ms,elapsed", "", ["3,3ms", "18,8ms", "21,1000us"], "18,14ms"),
+        (
+            "ts,elapsed",
+            "--map start=ts,unit=ms",
+            ["1800000000000,3", "1800000000010,8", "1800000000020,1"],
+            "1800000000010,9",
+        ),
+    ] {
+        expect(table(header, stale), options, 1, &["stale"]);
+        expect(table(header, [stale[0], concurrent, stale[2]]), options, 0, &[]);
+    }
+    let logged = table("ts,elapsed", ["1800000000000,3", "1800000000010,8", "1800000000020,1"]);
+    expect(&logged, "", 254, &["--map start=ts", "--map end=ts"]);
+    expect(&logged, "--map start=ts", 254, &["\"elapsed\" does not show its unit", "--map unit=UNIT"]);
+    // The calls of one client stay in their order.
+    expect("client,op,value,start,duration\na,put,1,0,2\na,put,2,2,2\na,get,1,4,2\n", "", 1, &["stale"]);
+}
+
+#[test]
+fn a_key_may_consist_of_several_fields() {
+    let table =
+        "op,bucket,key,value,start,end,status\nput,a,x,1,1,2,OK\nput,b,x,2,3,4,OK\nget,a,x,1,5,6,OK\n";
+    expect(table, "", 2, &["--map key=bucket+key"]);
+    expect(table, "--map key=bucket+key", 0, &["!without a role"]);
+    expect(table.replace("get,a", "get,b"), "--map key=bucket+key", 1, &["b+x"]);
+    expect(table, "--map ignore=bucket", 1, &["stale"]);
+    expect(table.replace("get,a", "get,b"), "", 1, &["stale"]);
+}
+
+#[test]
+fn a_word_for_nothing_is_nil_unless_it_is_written() {
+    let table = |word: &str| format!("op,value,start,end\nget,{word},1,2\nput,1,3,4\nget,1,5,6\n");
+    for word in ["(nil)", "NOT_FOUND", "undefined", "-"] {
+        expect(table(word), "", 0, &[]);
+        expect(table(word) + &format!("get,{word},7,8\n"), "", 1, &["stale"]);
+    }
+    expect(table("none") + "put,none,7,8\n", "", 1, &["!nil=none"]);
+    expect(table("-1"), "", 1, &["phantom"]);
+    expect(table("-1"), "--map nil=-1", 0, &[]);
+    expect("{'process': 1, 'type': 'invoke', 'f': 'read', 'value': None}\n", "", 254, &["json.dumps"]);
+    expect(
+        "op,key,reply,start,end\nINCR,c,1,1,2\nINCR,c,1,3,4\nGET,c,2,5,6\n",
+        "",
+        0,
+        &["not checked: what inc returned"],
+    );
+}
+
+#[test]
+fn tables_with_borders_logfmt_and_events_of_porcupine_are_read() {
+    let rows = "| put | 1 | 1 | 2 |\n| get | @ | 3 | 4 |\n";
+    let (header, rule) = ("| op | value | start | end |\n", "+-----+---+---+---+\n");
+    let event = |client, is_return, value| {
+        format!("{{\"ClientId\":{client},\"Kind\":{is_return},\"Value\":{{{value}}},\"Id\":{client}}}\n")
+    };
+    for file in [
+        format!("{header}|:--|--:|---|---|\n{rows}"),
+        format!("{rule}{header}{rule}{rows}{rule}"),
+        "logger=\"a \\\"b\\\" c\" op=put value=1 start=1 end=2\n\nlogger=\"a \\\"b\\\" c\" op=get value=@ start=3 end=4\n".to_owned(),
+        [
+            event(0, false, r#""Op":"put","Key":"a","Value":1"#),
+            event(0, true, ""),
+            event(1, false, r#""Op":"get","Key":"a""#),
+            event(1, true, r#""Value":@"#),
+        ]
+        .concat(),
+    ] {
+        expect(file.replace('@', "1"), "", 0, &[]);
+        expect(file.replace('@', "null"), "", 1, &["stale"]);
+    }
+    expect("op=put value=1 start=1 end=2\npanic: oh\n", "", 254, &["line 2", "name=value"]);
+}

@@ -8,6 +8,7 @@ mod etcd;
 mod fields;
 mod meaning;
 mod sheet;
+mod spans;
 mod timeline;
 mod values;
 
@@ -56,7 +57,7 @@ pub(super) fn convert(
     let fields = Fields::choose(sheet, mapping, &mut notes)?;
     let (entries, skipped) = meaning::entries(&fields, mapping, &mut notes)?;
     let timeline = Timeline::of(&entries, &fields, mapping, &mut notes)?;
-    let values = Values::new(&fields, &timeline.operations, &mut notes)?;
+    let values = Values::new(&fields, &timeline.operations, mapping, &mut notes)?;
     let unit = label_unit(&entries, sheet);
     let all_times = || timeline.steps.iter().filter_map(|step| step.time);
     let bounds = [all_times().min(), all_times().max()].map(Option::unwrap_or_default);

@@ -17,6 +17,10 @@ pub struct Mapping {
     /// The function of Jepsen for each name in the file; `None` to leave its operations out.
     pub(super) functions: BTreeMap<String, Option<&'static str>>,
     pub(super) order: Option<Order>,
+    /// The unit of the times or durations that do not show theirs, in nanoseconds.
+    pub(super) unit: Option<i128>,
+    /// The results of reads that mean that the object does not exist.
+    pub(super) absent: Vec<String>,
     /// Whether a string of digits equals the integer.
     pub(super) digits_are_numbers: Option<bool>,
 }
@@ -79,12 +83,17 @@ impl Mapping {
             ("order", None, _) => return Err("the order is file or time".to_owned()),
             ("digits", None, "numbers" | "strings") => self.digits_are_numbers = Some(choice == "numbers"),
             ("digits", None, _) => return Err("digits are numbers or strings".to_owned()),
+            ("unit", None, _) => {
+                let unit = vocabulary::split_unit(&choice).filter(|(rest, _)| rest.is_empty());
+                self.unit = Some(unit.ok_or("the unit is s, ms, us or ns")?.1);
+            }
+            ("nil", None, _) => self.absent.push(value.to_owned()),
             ("ignore", None, _) => self.ignored.push(value.to_owned()),
             _ => {
                 let is_named = |role: &Role| word.is_none() && (role.name() == name || role.field() == name);
                 let role = Role::ALL.into_iter().find(is_named).ok_or_else(|| {
                     let roles = Role::ALL.map(Role::name).join(", ");
-                    format!("before the = stands one of {roles}, ignore, order, digits, function.NAME and type.NAME")
+                    format!("before the = stands one of {roles}, ignore, nil, order, unit, digits, function.NAME and type.NAME")
                 })?;
                 self.fields.entry(role).or_default().push(value.to_owned());
             }
@@ -111,7 +120,7 @@ fn unquoted(text: &str) -> &str {
 /// Returns `--map` with these entries, as it is typed in a shell.
 pub(super) fn option(entries: &[String]) -> String {
     let entries = entries.join(",");
-    let is_plain = entries.chars().all(|c| c.is_alphanumeric() || "=,._-/@".contains(c));
+    let is_plain = entries.chars().all(|c| c.is_alphanumeric() || "=,._-/@+".contains(c));
     if is_plain { format!("--map {entries}") } else { format!("--map '{}'", entries.replace('\'', "'\\''")) }
 }
 

@@ -10,10 +10,23 @@ pub(super) type Moment = i128;
 /// The [`Moment`] of the number 1.
 pub(super) const ONE: Moment = 1_000_000_000;
 
+/// Whether a text begins like a date.
+pub(super) fn is_date(text: &str) -> bool {
+    text.as_bytes().get(4) == Some(&b'-') && text.as_bytes().get(7) == Some(&b'-')
+}
+
+/// Returns the unit of these times in nanoseconds, if their size shows that they count from 1970.
+pub(super) fn unit_since_1970(times: impl Iterator<Item = Moment> + Clone) -> Option<i128> {
+    let (first, last) = times.clone().min().zip(times.max())?;
+    let fits = |per_second: &Moment| {
+        (ONE..10 * ONE).contains(&(first / ONE / per_second)) && last - first < first / 100
+    };
+    [1, 1_000, 1_000_000, ONE].into_iter().find(fits).map(|per_second| ONE / per_second)
+}
+
 /// Parses a number, or a date with a time of day. A date without an offset counts as UTC.
 pub(super) fn parse(text: &str) -> Option<Moment> {
-    let is_date = text.as_bytes().get(4) == Some(&b'-') && text.as_bytes().get(7) == Some(&b'-');
-    if is_date {
+    if is_date(text) {
         let text = text.trim_end_matches(" UTC");
         let civil = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
         return text.parse::<Timestamp>().ok().or_else(civil).map(Timestamp::as_nanosecond);
@@ -30,11 +43,8 @@ pub(super) fn parse(text: &str) -> Option<Moment> {
 /// Returns a time in nanoseconds, given the first and the last time of its file. The size of a time since 1970 shows its unit,
 /// and it counts from the first. Other integers are nanoseconds, as in Jepsen, and other fractions are seconds.
 pub(super) fn nanoseconds(time: Moment, [first, last]: [Moment; 2], has_fractions: bool) -> i64 {
-    let is_since_1970 = |per_second: &Moment| {
-        (ONE..10 * ONE).contains(&(first / ONE / per_second)) && last - first < first / 100
-    };
-    let nanoseconds = match [1, 1_000, 1_000_000, ONE].into_iter().find(is_since_1970) {
-        Some(per_second) => (time - first) / per_second,
+    let nanoseconds = match unit_since_1970([first, last].into_iter()) {
+        Some(unit) => (time - first) / (ONE / unit),
         None if has_fractions => time,
         None => time / ONE,
     };

@@ -20,15 +20,19 @@ pub(super) enum Role {
     Error,
     Start,
     End,
+    Duration,
     Time,
     Index,
 }
 
 impl Role {
     /// All roles, in the order in which they choose their fields.
-    pub const ALL: [Role; 14] = {
+    pub const ALL: [Role; 15] = {
         use Role::*;
-        [Type, Function, Process, Key, Value, From, To, Result, Found, Error, Start, End, Time, Index]
+        [
+            Type, Function, Process, Key, Value, From, To, Result, Found, Error, Start, End, Duration, Time,
+            Index,
+        ]
     };
 
     /// Returns the name of the role in a mapping.
@@ -73,6 +77,7 @@ impl Role {
                 "end endtime endtimeunixnano endedat ended finish finishtime finished finishedat return returntime \
                  returnedat complete completetime completed completedat responsetime response endts"
             }
+            Role::Duration => "duration latency elapsed took dur",
             Role::Time => "time timestamp ts at t",
             Role::Index => "index",
         }
@@ -92,16 +97,37 @@ fn position(words: &str, word: &str) -> Option<usize> {
     words.split(' ').position(|other| other == word)
 }
 
+/// Splits a text before a unit of time at its end. Returns the first part and the unit in nanoseconds.
+pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
+    let units = [
+        "nanoseconds nanos nano ns",
+        "microseconds micros us µs",
+        "milliseconds millis ms",
+        "seconds secs sec s",
+    ];
+    let mut names = (0..)
+        .zip(units)
+        .flat_map(|(power, names)| names.split(' ').map(move |name| (name, 1000_i128.pow(power))));
+    names.find_map(|(name, unit)| Some((text.strip_suffix(name)?, unit)))
+}
+
+/// Whether programs write this word for an object that does not exist.
+pub(super) fn means_absent(word: &str) -> bool {
+    word == "-" || position("nil null none undefined na notfound missing empty", &plain(word)).is_some()
+}
+
 /// Returns how well the field with this path, such as `Input.Key`, fits a role: 0 is best, `None` not at all.
 pub(super) fn rank(path: &str, role: Role) -> Option<usize> {
     let parts: Vec<String> = path.split('.').map(plain).collect();
     let in_result = parts.len() > 1 && position(Role::Result.usual_names(), &parts[0]).is_some();
     let find = |role: Role| {
         let (last, two) = (parts.last()?, parts[parts.len().saturating_sub(2)..].concat());
-        let is_time = matches!(role, Role::Start | Role::End | Role::Time);
-        let units = ["ns", "nanos", "us", "micros", "ms", "millis", "s"].into_iter().filter(|_| is_time);
+        let is_time = matches!(role, Role::Start | Role::End | Role::Duration | Role::Time);
+        // `start_ms` and `t_start`.
+        let bare = split_unit(last).map_or(last.as_str(), |(bare, _)| bare);
+        let others = [Some(bare), bare.strip_prefix('t'), bare.strip_prefix("ts"), bare.strip_prefix("time")];
         let mut names =
-            [two.as_str(), last].into_iter().chain(units.filter_map(|unit| last.strip_suffix(unit)));
+            [two.as_str(), last].into_iter().chain(others.into_iter().flatten().filter(|_| is_time));
         names.find_map(|name| position(role.usual_names(), name))
     };
     let found = match role {

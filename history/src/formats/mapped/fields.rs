@@ -106,7 +106,10 @@ impl<'s> Fields<'s> {
 
     fn is_used(&self, column: usize) -> bool {
         let path = &self.sheet.columns[column];
-        let covers = |other: &usize| *other == column || is_inside(path, &self.sheet.columns[*other]);
+        let covers = |other: &usize| {
+            let other = &self.sheet.columns[*other];
+            other == path || is_inside(path, other) || other.split('+').any(|part| part == path)
+        };
         self.columns.values().flatten().chain(&self.ignored).any(covers)
             || KEPT_FIELDS.contains(&path.as_str())
     }

@@ -6,7 +6,7 @@ use super::super::vocabulary::{self, Kind, Role};
 use super::super::{Mapping, ReadError, forms};
 use super::fields::Fields;
 use super::sheet::{Row, word};
-use super::{Notes, unclear};
+use super::{Notes, spans, unclear};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of unknown names that a message lists.
@@ -126,7 +126,15 @@ fn kinds<'s>(
         };
         let is_span =
             fields.path(Role::Type) == Some("status.code") && fields.sheet.column("spanId").is_some();
-        let guessed = vocabulary::kind(word).or_else(|| of_span().filter(|_| is_span));
+        // The kind of an event of Porcupine is false for a call, and true for a return.
+        let is_event = fields.path(Role::Type).is_some_and(|path| path.eq_ignore_ascii_case("kind"))
+            && !spans::are_known(fields);
+        let of_event = word
+            .parse()
+            .ok()
+            .filter(|_| is_event)
+            .map(|is_return| if is_return { Kind::Return } else { Kind::Invoke });
+        let guessed = of_event.or_else(|| vocabulary::kind(word)).or_else(|| of_span().filter(|_| is_span));
         match (given(&mapping.kinds, word), guessed) {
             (Some(kind), _) => drop(kinds.insert(word, kind)),
             (None, Some(kind)) => {

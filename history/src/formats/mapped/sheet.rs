@@ -87,6 +87,7 @@ impl Sheet {
     fn add_row(&mut self, line: usize, tape: &Tape, at: usize) -> Result<(), ReadError> {
         let mut row = Row { line, number: self.records, cells: Vec::new() };
         self.add_fields(&mut row, tape, at, "", 1).map_err(|why| ReadError::Garbled { line, why })?;
+        self.add_joined_fields(&mut row);
         let bytes = ROW_BYTES + row.cells.iter().map(|(_, cell)| 48 + cell.len()).sum::<usize>();
         self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| {
             let why = "its records need a mapping, and so must fit into memory: raise --memory-budget";
@@ -94,6 +95,24 @@ impl Sheet {
         })?;
         self.rows.push(row);
         Ok(())
+    }
+
+    /// Adds a cell for each name of the mapping that joins several fields, such as `bucket+key`, once all of them have occurred.
+    fn add_joined_fields(&mut self, row: &mut Row) {
+        for name in self.named.iter().filter(|name| name.contains('+')).cloned().collect::<Vec<_>>() {
+            let part = |part: &str| Some(row.cell(self.column(part)?).map_or("nil", word));
+            let Some(parts) = name.split('+').map(part).collect::<Option<Vec<&str>>>() else { continue };
+            let text = serde_json::Value::from(parts.join("+")).to_string();
+            row.cells.push((self.add_column(name), text.into()));
+        }
+    }
+
+    /// Returns the number of the column with this path, which may be a new one.
+    fn add_column(&mut self, path: String) -> usize {
+        *self.numbers.entry(path).or_insert_with_key(|path| {
+            self.columns.push(path.clone());
+            self.columns.len() - 1
+        })
     }
 
     fn add_fields(
@@ -106,6 +125,9 @@ impl Sheet {
     ) -> Result<(), String> {
         for (name, value) in envelopes::fields(tape, map) {
             let Some(name) = tape.word(name).filter(|_| tape.node(value) != Node::Nil) else { continue };
+            if name.starts_with(b"'") {
+                return Err("it is a dictionary of Python, not JSON: write it with json.dumps".to_owned());
+            }
             let path = format!("{prefix}{}", String::from_utf8_lossy(name));
             if self.columns.len() >= MAX_COLUMNS && !self.numbers.contains_key(&path) {
                 if depth > 1 {
@@ -123,11 +145,7 @@ impl Sheet {
             if depth < MAX_DEPTH && self.is_nested(&path, tape, value) {
                 self.add_fields(row, tape, value, &format!("{path}."), depth + 1)?;
             }
-            let column = *self.numbers.entry(path).or_insert_with_key(|path| {
-                self.columns.push(path.clone());
-                self.columns.len() - 1
-            });
-            row.cells.push((column, text.into()));
+            row.cells.push((self.add_column(path), text.into()));
         }
         Ok(())
     }

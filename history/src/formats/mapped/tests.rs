@@ -143,3 +143,35 @@ fn cells_may_have_quotes_line_ends_and_collections() {
         assert!(error.starts_with("line 2") && error.contains(why), "{error}");
     }
 }
+
+#[test]
+fn rounded_durations_never_separate_operations_that_overlap() {
+    let (mut rng, mut separated) = (Rng::new(3), 0);
+    for round in 0..300 {
+        // In microseconds; the file has milliseconds.
+        let starts: Vec<u64> = (0..8).map(|_| 5_000 + rng.below(12_000)).collect();
+        let spans: Vec<(u64, u64)> =
+            starts.into_iter().map(|start| (start, start + rng.below(3_000))).collect();
+        let rounded = |micros: u64| (micros + round / 2 % 2 * 500) / 1_000;
+        let mut file =
+            format!("client,op,value,{},duration_ms\n", if round % 2 == 0 { "start_ms" } else { "end_ms" });
+        for (value, (start, end)) in spans.iter().enumerate() {
+            let time = rounded(if round % 2 == 0 { *start } else { *end });
+            file += &format!("{value},put,{value},{time},{}\n", rounded(end - start));
+        }
+        let history = read(file.as_bytes()).unwrap();
+        let span = |call: &Call| match call {
+            Call::Write { value, .. } => spans[value.0 as usize],
+            other => panic!("{other}"),
+        };
+        for (first, second) in
+            history.ops().flat_map(|first| history.ops().map(move |second| (first, second)))
+        {
+            if first.completed.unwrap() < second.invoked {
+                assert!(span(first.call).1 < span(second.call).0, "{file}{spans:?}");
+                separated += 1;
+            }
+        }
+    }
+    assert!(separated > 1_000, "{separated}");
+}

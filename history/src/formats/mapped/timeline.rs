@@ -1,6 +1,6 @@
 //! Pairs records into operations, and puts their invocations and completions in order.
 
-use super::super::mapping::Order;
+use super::super::mapping::{Order, option, quoted};
 use super::super::order::IndexOrder;
 use super::super::record::SourceProcess;
 use super::super::times::{Moment, TimeOrder};
@@ -8,7 +8,7 @@ use super::super::vocabulary::{Kind, Role};
 use super::super::{Mapping, OtherReading, ReadError};
 use super::fields::Fields;
 use super::meaning::Entry;
-use super::{Notes, unclear};
+use super::{Notes, spans, unclear};
 use crate::Malformed;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::borrow::Cow;
@@ -78,7 +78,7 @@ impl<'e> Timeline<'e> {
             && fields.path(Role::Function).is_none_or(|path| path == "f");
         if is_jepsen {
             fields.note_possible_keys(entries, notes);
-        } else if has_calls || fields.has(Role::Start) {
+        } else if has_calls || spans::are_known(fields) {
             fields.note_unused(entries, notes);
         }
         let mut timeline = if has_calls {
@@ -88,7 +88,7 @@ impl<'e> Timeline<'e> {
                 );
             }
             Timeline::of_events(entries, fields, mapping, notes)?
-        } else if fields.has(Role::Start) && fields.has(Role::End) {
+        } else if spans::are_known(fields) {
             Timeline::of_spans(entries, fields, mapping)?
         } else if fields.has(Role::Type) && entries.iter().all(|entry| entry.function == "txn") {
             let steps = (0..entries.len()).map(|operation| Step { operation, is_call: false, time: None });
@@ -96,6 +96,11 @@ impl<'e> Timeline<'e> {
                 operations: entries.iter().map(|entry| alone(entry, fields)).collect(),
                 steps: steps.collect(),
             }
+        } else if let Some(time) = fields.path(Role::Time).filter(|_| fields.has(Role::Duration)) {
+            let [start, end] = ["start", "end"].map(|role| option(&[format!("{role}={}", quoted(time))]));
+            return Err(unclear(format!(
+                "add {start} if that is the time when an operation began, or {end} if it ended then"
+            )));
         } else {
             let why = "no record is an invocation, so each needs a start and an end";
             let roles = [Role::Start, Role::End];
@@ -122,25 +127,12 @@ impl<'e> Timeline<'e> {
                 "order=file needs one record for each invocation and each completion".to_owned(),
             ));
         }
-        let mut spans = Vec::with_capacity(entries.len());
-        for entry in entries.iter().filter(|entry| !entry.function.is_empty()) {
-            let garbled = |why: &str| ReadError::Garbled { line: entry.row.line, why: why.to_owned() };
-            let no_time =
-                "its start or its end is neither a number nor a date such as 2031-04-05T08:15:10.25Z";
-            let start = entry.time(fields, Role::Start).ok_or_else(|| garbled(no_time))?;
-            let end = match entry.time(fields, Role::End) {
-                None if fields.cell(entry.row, Role::End).is_some_and(|end| end != "\"\"") => {
-                    return Err(garbled(no_time));
-                }
-                // A call that never returned has no end, or 0 or -1, or the largest integer.
-                Some(end) if end < start && end > 0 => {
-                    return Err(garbled("the operation ends before it starts"));
-                }
-                end => end.filter(|end| *end >= start && *end != Moment::from(i64::MAX) * super::times::ONE),
-            };
-            spans.push((Operation { done: end.map(|_| entry), ..alone(entry, fields) }, start, end));
-        }
-        Timeline::by_time(spans)
+        let entries: Vec<&Entry<'_>> = entries.iter().filter(|entry| !entry.function.is_empty()).collect();
+        let spans = spans::of(&entries, fields, mapping)?.into_iter().zip(entries);
+        let spans = spans.map(|((start, end), entry)| {
+            (Operation { done: end.map(|_| entry), ..alone(entry, fields) }, start, end)
+        });
+        Timeline::by_time(spans.collect())
     }
 
     /// Orders a file with one record for each invocation and each completion.

@@ -1,21 +1,28 @@
 //! Composes the argument, the outcome and the result of an operation from its fields.
 
-use super::super::ReadError;
 use super::super::lexer::Tape;
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
+use super::super::{Mapping, ReadError};
 use super::fields::Fields;
 use super::sheet::word;
 use super::timeline::Operation;
 use super::{Notes, unclear};
+use rustc_hash::FxHashSet;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// How the values of one file are written.
 pub(super) struct Values<'f> {
     pub fields: &'f Fields<'f>,
     /// Whether values name their object, as in `[key value]`.
     is_keyed: bool,
+    /// The results of reads that mean that the object does not exist.
+    absent: BTreeSet<String>,
 }
+
+/// The number of fields without a role that are examined for being a part of the key.
+const SUSPECTED_FIELDS: usize = 20;
 
 type Cell<'c> = Option<Cow<'c, str>>;
 
@@ -33,9 +40,10 @@ impl<'f> Values<'f> {
     pub fn new(
         fields: &'f Fields<'f>,
         operations: &[Operation<'_>],
+        mapping: &Mapping,
         notes: &mut Notes,
     ) -> Result<Values<'f>, ReadError> {
-        let mut values = Values { fields, is_keyed: false };
+        let mut values = Values { fields, is_keyed: false, absent: mapping.absent.iter().cloned().collect() };
         let is_write = |operation: &&Operation<'_>| {
             matches!(operation.first.function, "write" | "put" | "add" | "append")
         };
@@ -76,11 +84,101 @@ impl<'f> Values<'f> {
             );
             notes.guesses.push(format!("reads have both a value and a different {path:?}, and the value counts: add {result} or {ignore}"));
         }
-        let unclear = operations.iter().filter(|operation| values.has_unclear_result(operation)).count();
+        values.note_results_of_changes(operations, notes);
+        values.guess_absent(operations, notes);
+        values.note_part_of_key(operations, notes);
+        Ok(values)
+    }
+
+    fn note_results_of_changes(&self, operations: &[Operation<'_>], notes: &mut Notes) {
+        let unclear = operations.iter().filter(|operation| self.has_unclear_result(operation)).count();
         if unclear > 0 {
             notes.warnings.push(format!("{unclear} changes have a result that does not say whether they succeeded, and count as unknown"));
         }
-        Ok(values)
+        let is_unchecked = |operation: &&Operation<'_>| {
+            let is_data = |result: &str| vocabulary::kind(word(result)).is_none() && result != "0";
+            let is_lock = matches!(operation.first.function, "acquire" | "lock" | "");
+            !is_lock && self.kind(operation) == Kind::Ok && self.verdict(operation).is_some_and(is_data)
+        };
+        let unchecked: BTreeSet<&str> =
+            operations.iter().filter(is_unchecked).map(|operation| operation.first.function).collect();
+        for function in unchecked {
+            notes
+                .warnings
+                .push(format!("not checked: what {function} returned, such as an old or a new value"));
+        }
+    }
+
+    /// Returns the operations that read a value, each with the word for that value.
+    fn reads<'o>(&self, operations: &'o [Operation<'o>]) -> Vec<(&'o Operation<'o>, String)> {
+        let is_read = |operation: &&Operation<'_>| {
+            matches!(operation.first.function, "read" | "get" | "dequeue") && self.kind(operation) == Kind::Ok
+        };
+        operations
+            .iter()
+            .filter(is_read)
+            .filter_map(|read| Some((read, word(&self.result(read)?).to_owned())))
+            .collect()
+    }
+
+    /// Returns the words for the values that operations may have written, each with its operation.
+    fn writes<'o>(
+        &self,
+        operations: &'o [Operation<'o>],
+    ) -> impl Iterator<Item = (&'o Operation<'o>, &'o str)> {
+        let changes = operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
+        changes.filter_map(|change| {
+            Some((
+                change,
+                word(change.cell(self.fields, Role::To).or(change.cell(self.fields, Role::Value))?),
+            ))
+        })
+    }
+
+    /// Takes words such as `null` and `NOT_FOUND` for nil, unless they are also written.
+    fn guess_absent(&mut self, operations: &[Operation<'_>], notes: &mut Notes) {
+        let mut words: BTreeSet<String> = self.reads(operations).into_iter().map(|(_, word)| word).collect();
+        words.retain(|word| vocabulary::means_absent(word) && !self.absent.contains(word));
+        if !words.is_empty() {
+            for (_, written) in self.writes(operations) {
+                words.remove(written);
+            }
+        }
+        notes.entries.extend(words.iter().map(|word| format!("nil={}", quoted(word))));
+        self.absent.extend(words);
+    }
+
+    /// Notes a field without a role that may be a part of the key, such as a bucket: one key occurs with several of its values,
+    /// and no read returns what was written with another one.
+    fn note_part_of_key(&self, operations: &[Operation<'_>], notes: &mut Notes) {
+        let fields = self.fields;
+        let Some(key) = fields.path(Role::Key).filter(|_| fields.unused().next().is_some()) else { return };
+        let mut reads = self.reads(operations);
+        reads.retain(|(_, word)| !word.is_empty() && !self.absent.contains(word));
+        let keys: FxHashSet<_> =
+            operations.iter().map(|operation| operation.cell(fields, Role::Key)).collect();
+        let is_part = |column: &usize| {
+            let object = |operation: &Operation<'_>| {
+                (
+                    operation.first.row.cell(*column).map(str::to_owned),
+                    operation.cell(fields, Role::Key).map(str::to_owned),
+                )
+            };
+            let objects: FxHashSet<_> = operations.iter().map(object).collect();
+            let written: FxHashSet<_> =
+                self.writes(operations).map(|(write, word)| (object(write), word)).collect();
+            (keys.len() + 1..operations.len()).contains(&objects.len())
+                && objects.iter().all(|(part, _)| part.is_some())
+                && reads.iter().all(|(read, word)| written.contains(&(object(read), word.as_str())))
+        };
+        if let Some(column) = fields.unused().take(SUSPECTED_FIELDS).find(is_part) {
+            let name = quoted(&fields.sheet.columns[column]);
+            let (joined, ignore) =
+                (option(&[format!("key={name}+{}", quoted(key))]), option(&[format!("ignore={name}")]));
+            notes
+                .guesses
+                .push(format!("the field {name:?} may be a part of the key: add {joined}, or else {ignore}"));
+        }
     }
 
     /// Returns the two items of a cell, if it is a pair.
@@ -228,7 +326,9 @@ impl<'f> Values<'f> {
             self.argument(operation).as_deref() != self.fields.cell(operation.first.row, Role::Value);
         let value = cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed);
         match self.kind(operation) {
-            Kind::Ok if vocabulary::has_result(function) => ("ok", self.result(operation)),
+            Kind::Ok if vocabulary::has_result(function) => {
+                ("ok", self.result(operation).filter(|result| !self.absent.contains(word(result))))
+            }
             Kind::Ok if matches!(function, "acquire" | "lock") => {
                 ("ok", cell(Role::Result).map(Cow::Borrowed).or(value))
             }
