@@ -5,7 +5,7 @@
 
 use history::formats::{self, Format, Options, Scanned};
 use history::jsonl::ReadError;
-use history::{Event, History, Naming};
+use history::{Event, History, Naming, Rng};
 use std::sync::Arc;
 use tribunal_checkers::catalog::{self, Guess};
 use tribunal_checkers::{Budget, Verdict};
@@ -311,6 +311,53 @@ fn a_consumer_of_a_whole_stream_skips_no_message() {
                2 invoke next-message\n2 ok next-message 3";
     let (second, third) = ("0 ok publish 2\n", "3 invoke publish 3\n");
     check("", &format!("{start}{third}{second}{end}"), &format!("{start}{second}{third}{end}"));
+}
+
+/// Returns whether some order of the messages that begins with `order` keeps real time, and leaves no hole for any consumer.
+/// `calls` has the positions of the invocation and of the acknowledgement of each message.
+fn has_order_without_holes(order: &[usize], calls: &[(usize, usize)], consumers: &[Vec<usize>]) -> bool {
+    let left: Vec<usize> = (0..calls.len()).filter(|message| !order.contains(message)).collect();
+    if left.is_empty() {
+        return consumers.iter().all(|got| {
+            order.windows(got.len()).any(|part| part.iter().all(|message| got.contains(message)))
+        });
+    }
+    let mut next =
+        left.iter().filter(|message| left.iter().all(|other| calls[*other].1 > calls[**message].0));
+    next.any(|message| has_order_without_holes(&[order, &[*message]].concat(), calls, consumers))
+}
+
+#[test]
+fn a_skipped_message_is_reported_only_if_no_order_of_the_stream_explains_it() {
+    let (mut rng, mut seen) = (Rng::new(28), [0; 2]);
+    for round in 0..600 {
+        let is_sequential = round % 3 == 0;
+        let mut events: Vec<usize> = (0..10).map(|event| event / 2).collect();
+        for _ in 0..if is_sequential { 0 } else { rng.below(12) } {
+            let at = rng.below(9) as usize;
+            events.swap(at, at + 1);
+        }
+        let (mut text, mut calls) = (String::new(), [(usize::MAX, 0); 5]);
+        for (at, message) in events.into_iter().enumerate() {
+            calls[message] = (calls[message].0.min(at), at);
+            let kind = if calls[message].0 == at { "invoke" } else { "ok" };
+            text += &format!("{message} {kind} publish {message}\n");
+        }
+        let mut consumers = vec![(0..5).collect::<Vec<usize>>()];
+        consumers.extend((0..2).map(|_| (0..5).filter(|_| rng.coin(0.7)).collect()));
+        consumers.retain(|got| !got.is_empty());
+        for (process, got) in (10..).zip(&consumers) {
+            text += &format!("{process} invoke fetch\n{process} ok fetch {got:?}\n");
+        }
+        let is_sound = has_order_without_holes(&[], &calls, &consumers);
+        let (actual, why) = verdict(&text, "");
+        // Holes among concurrent messages may be missed.
+        if is_sound || is_sequential {
+            assert_eq!(actual, if is_sound { Verdict::Valid } else { Verdict::Invalid }, "{text}{why}");
+            seen[usize::from(is_sound)] += 1;
+        }
+    }
+    assert!(seen.iter().all(|count| *count > 100), "{seen:?}");
 }
 
 #[test]
