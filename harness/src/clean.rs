@@ -33,8 +33,8 @@ pub fn clean(args: &CleanArgs) -> Exit {
     };
     match linux::disk::leftovers() {
         Ok(mounts) => mounts.iter().for_each(|mount| {
-            let removed =
-                linux::disk::force_unmount(mount).map(|()| format!("removed the mount {}", mount.display()));
+            let removed = linux::disk::unmount_leftover(mount)
+                .map(|()| format!("removed the mount {}", mount.display()));
             report_step(removed.map_err(|why| why.to_string()));
         }),
         Err(why) => report_step(Err(why.to_string())),

@@ -96,5 +96,5 @@ impl Disk {
 pub fn unmount_leftovers(path: &Path) -> Result<(), String> {
     let mut leftovers = disk::leftovers().map_err(|why| why.to_string())?;
     leftovers.retain(|mount| mount.starts_with(path));
-    leftovers.iter().try_for_each(|mount| disk::force_unmount(mount)).map_err(|why| why.to_string())
+    leftovers.iter().try_for_each(|mount| disk::unmount_leftover(mount)).map_err(|why| why.to_string())
 }

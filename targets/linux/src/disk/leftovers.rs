@@ -77,6 +77,15 @@ pub fn force_unmount(path: &Path) -> Result<(), DiskError> {
     }
 }
 
+/// Unmounts one of the [`leftovers`], unless another process, such as a warden, does so first.
+///
+/// # Errors
+/// If it is still mounted afterwards.
+pub fn unmount_leftover(path: &Path) -> Result<(), DiskError> {
+    force_unmount(path)
+        .or_else(|error| if mounted()?.iter().any(|ours| ours == path) { Err(error) } else { Ok(()) })
+}
+
 fn unmount_with_fusermount(path: &Path) -> io::Result<()> {
     let output = Command::new("fusermount3").args(["-u", "-z", "--"]).arg(path).output()?;
     let why = || format!("fusermount3 failed: {}", String::from_utf8_lossy(&output.stderr).trim());

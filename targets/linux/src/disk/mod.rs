@@ -55,7 +55,7 @@ mod volume;
 pub use corruption::{FlippedBit, flip_bit, flip_bit_within, restore, snapshot, truncate};
 pub use error::DiskError;
 pub use faults::{DiskCounters, DiskFaults, PowerCutLosses};
-pub use leftovers::{force_unmount, is_visible_to, leftovers, remove_leftovers};
+pub use leftovers::{force_unmount, is_visible_to, leftovers, remove_leftovers, unmount_leftover};
 pub use lossy::LossyDisk;
 pub use names::NameDurability;
 pub use probe::{check_support, check_support_at, remove_probes};

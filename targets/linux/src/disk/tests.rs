@@ -496,6 +496,7 @@ fn mounts_of_a_killed_process_are_found_and_removed() {
     let found = leftovers().unwrap();
     assert!(found.contains(&data) && !found.contains(&bench.data()), "{found:?}");
     force_unmount(&data).unwrap();
+    super::unmount_leftover(&data).expect("it is gone already");
     assert!(!leftovers().unwrap().contains(&data));
     assert_eq!(fs::read(data.join("up")).unwrap(), b"", "unsynced data is lost");
     bench.end();

@@ -179,6 +179,8 @@ pub fn revert_for(of: impl Fn(RunId) -> bool) -> Vec<Result<String, String>> {
 fn revert_in(directory: &Path, of: impl Fn(RunId) -> bool) -> Vec<Result<String, String>> {
     let mut done = Vec::new();
     for (_, file) in files(directory).into_iter().filter(|(run, _)| of(*run)) {
+        // A warden and `tribunal clean` may both be here. The second finds the log removed.
+        let _alone = File::open(directory).inspect(|directory| drop(directory.lock()));
         let reverted = read_existing(&file).and_then(|contents| {
             let Some(mut contents) = contents else { return Ok(Vec::new()) };
             revert(&Engine::new(&contents.engine.clone()), &file, &mut contents)

@@ -41,7 +41,7 @@ pub async fn skew(
             skipped.push(format!("{id} was down"));
             continue;
         };
-        let before = node.read_clocks(pid).await;
+        let before = read_before_change(node, pid).await;
         let clocks = Arc::clone(&cluster.clock_faults);
         let apply = move || clocks.change_clocks(id, pid, jump_ms.saturating_mul(1_000_000), rate_ppm);
         match spawn_blocking(apply).await {
@@ -66,7 +66,7 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
     for node in cluster.clock_faults.nodes().iter().filter_map(|id| cluster.nodes.get(id)) {
         let (id, pid) = (node.id(), running(node));
         let before = match pid {
-            Some(pid) => node.read_clocks(pid).await,
+            Some(pid) => read_before_change(node, pid).await,
             None => None,
         };
         let clocks = Arc::clone(&cluster.clock_faults);
@@ -85,6 +85,17 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
         return at_once(installed("no clock was changed"));
     }
     Box::pin(observe_all(restored, seen, doubts))
+}
+
+/// Reads the clocks of a node. A busy one may miss a request, and no later reading can replace this one.
+async fn read_before_change(node: &Arc<Node>, pid: Pid) -> Option<ClockSample> {
+    for _ in 0..3 {
+        let sample = node.read_clocks(pid).await;
+        if sample.is_some() || node.state(|state| state.paused) {
+            return sample;
+        }
+    }
+    None
 }
 
 fn starts_with_true_clocks(node: NodeId) -> String {

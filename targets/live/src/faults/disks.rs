@@ -1,6 +1,6 @@
 //! Disk faults: power cuts, I/O errors and slow syncs. One counts as installed when a request was affected.
 
-use super::{PendingResult, at_once, conclusion, installed, processes};
+use super::{PendingResult, Watched, at_once, conclusion, installed, processes};
 use crate::cluster_state::ClusterState;
 use crate::node::{EXIT_TIMEOUT, was_killed};
 use history::{DiskFault, Injection, NodeId, Unsynced};
@@ -8,7 +8,6 @@ use linux::disk::DiskCounters;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
 
 /// How long it may take until a disk fault affects a request.
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -94,9 +93,9 @@ pub async fn set_disk_faults(
     }
     let cluster = Arc::clone(cluster);
     Box::pin(async move {
-        let (mut seen, mut doubts, deadline) = (Vec::new(), Vec::new(), Instant::now() + OBSERVATION_TIMEOUT);
+        let (mut seen, mut doubts, mut watched) = (Vec::new(), Vec::new(), Watched::default());
         for (node, before) in faulty {
-            match observe_effect(&cluster, node, before, deadline).await {
+            match observe_effect(&cluster, node, before, &mut watched).await {
                 Some(what) => seen.push(format!("{node}'s disk: {fault}; {what} so far")),
                 None => doubts.push(format!(
                     "{node}'s disk: {fault}, but no request was affected within {} ms",
@@ -117,7 +116,7 @@ async fn observe_effect(
     cluster: &Arc<ClusterState>,
     node: NodeId,
     before: DiskCounters,
-    deadline: Instant,
+    watched: &mut Watched,
 ) -> Option<String> {
     loop {
         let shared = Arc::clone(cluster);
@@ -125,8 +124,8 @@ async fn observe_effect(
         let errors = now.errors.saturating_sub(before.errors);
         let slow = now.delayed_syncs.saturating_sub(before.delayed_syncs);
         match (errors, slow) {
-            (0, 0) if Instant::now() >= deadline => return None,
-            (0, 0) => sleep(Duration::from_millis(10)).await,
+            (0, 0) if watched.0 >= OBSERVATION_TIMEOUT => return None,
+            (0, 0) => watched.pause(Duration::from_millis(10)).await,
             (0, slow) => return Some(format!("{slow} syncs were slow")),
             (errors, _) => return Some(format!("{errors} requests failed")),
         }

@@ -1,14 +1,13 @@
 //! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the system's own
 //! traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
 
-use super::{PendingResult, at_once, installed};
+use super::{PendingResult, Watched, at_once, installed};
 use crate::cluster_state::ClusterState;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::TrafficUnit;
 use history::{Injection, Link, LinkFault};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
 /// How long to wait for traffic on repaired links. A fault is observed for as long as it lasts.
 const REPAIR_TIMEOUT: Duration = Duration::from_millis(500);
@@ -155,25 +154,25 @@ async fn watch(
     before: &[LinkCounts],
     Expected { effect, lasts }: Expected,
 ) -> Result<Vec<LinkCounts>, String> {
-    let (network, begin, mut first_effect) = (cluster.hosts.network(), Instant::now(), None);
+    let (network, mut watched, mut first_effect) = (cluster.hosts.network(), Watched::default(), None);
     let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
     let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {
-        let is_over = begin.elapsed() >= least && !has_fault();
+        let is_over = watched.0 >= least && !has_fault();
         let now = network.counts(links)?;
         let since: Vec<LinkCounts> = now.into_iter().zip(before).map(|(now, before)| now - *before).collect();
         if first_effect.is_none() && since.iter().any(|counts| effect(*counts) > 0) {
-            first_effect = Some(Instant::now());
+            first_effect = Some(watched.0);
         }
         let settling = if since.iter().all(|counts| effect(*counts) > 0) {
             SETTLING_TIME
         } else {
             LONGEST_SETTLING_TIME
         };
-        if is_over || first_effect.is_some_and(|first| first.elapsed() >= settling) {
+        if is_over || first_effect.is_some_and(|first| watched.0 >= first + settling) {
             return Ok(since);
         }
-        sleep((begin.elapsed() / 20).clamp(Duration::from_millis(10), SLOWEST_POLL)).await;
+        watched.pause((watched.0 / 20).clamp(Duration::from_millis(10), SLOWEST_POLL)).await;
     }
 }
 

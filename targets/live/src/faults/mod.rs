@@ -17,7 +17,9 @@ use history::{Evidence, Fault, FaultKind, Injection};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::time::sleep;
 
 /// The result of injecting or repairing a fault, as a future that waits until the effect was observed. Apart from membership
 /// changes, the fault is already injected or repaired when a function returns this.
@@ -91,6 +93,18 @@ pub async fn repair_all(cluster: &Arc<ClusterState>) -> Vec<String> {
         }
     }
     left
+}
+
+/// The time for which an effect has been watched. It is the sum of the pauses between readings, not the elapsed time, so that a
+/// stall of the machine does not end an observation before the nodes could show anything.
+#[derive(Default)]
+struct Watched(Duration);
+
+impl Watched {
+    async fn pause(&mut self, time: Duration) {
+        sleep(time).await;
+        self.0 += time;
+    }
 }
 
 fn installed(evidence: impl Into<String>) -> Injection {
