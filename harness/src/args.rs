@@ -47,7 +47,7 @@ pub enum Command {
     Init(InitArgs),
     /// Print the definition of a system
     Show(ShowArgs),
-    /// Repeat a recorded run: exactly in the simulator, with the same operations and faults elsewhere
+    /// Repeat a recorded run: exactly on sim and vm, with the same operations and faults elsewhere
     Replay(ReplayArgs),
     /// Find the smallest run that still shows the anomaly of a recorded one
     Shrink(ShrinkArgs),
