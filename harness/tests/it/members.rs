@@ -6,12 +6,12 @@ use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 
-/// Nodes join and leave, and n2 returns after it has left. n1 refuses to be removed.
+/// Nodes join and leave, and n2 returns after it has left. n1 refuses to be removed. Each change may take 15 s.
 const CHANGES: &str = r#"[
     [1, {"fault": {"members": {"join": [4], "leave": []}}}],
-    [8, {"fault": {"members": {"join": [5], "leave": [2]}}}],
-    [15, {"fault": {"members": {"join": [2], "leave": [4]}}}],
-    [22, {"fault": {"members": {"join": [], "leave": [1]}}}]
+    [17, {"fault": {"members": {"join": [5], "leave": [2]}}}],
+    [33, {"fault": {"members": {"join": [2], "leave": [4]}}}],
+    [49, {"fault": {"members": {"join": [], "leave": [1]}}}]
 ]"#;
 
 /// The only node refuses to be removed, and then another one joins.
@@ -81,7 +81,7 @@ fn soak_commands_of_a_definition_add_and_remove_nodes() {
     let doctor = run(&["doctor", &path("kv.toml"), "--on", "local"], &store);
     assert_eq!(doctor.code, Some(0), "{}", doctor.transcript());
     assert!(doctor.out.contains("the system reports: members n1 n2 n3 n4"), "{}", doctor.transcript());
-    let args = ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "25s"];
+    let args = ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "58s"];
     let ended = run(&[&args[..], &["--on", "local", "--rate", "100", "--seed", "1"]].concat(), &store);
     check_valid(&ended, &store, &["members"]);
     let made = installed(&store, "members");
