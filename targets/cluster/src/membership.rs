@@ -12,7 +12,8 @@ use std::time::Duration;
 /// old one. The change is complete when the system reports it.
 ///
 /// A node that joins is started before it is added, unless the system requires the opposite order. A node that leaves
-/// is stopped only after the system reports that it is no longer a member: until then its vote may be needed.
+/// is stopped only after the system reports that it is no longer a member: until then its vote may be needed. Other systems than the
+/// reference node lose a member only when all nodes that join vote: etcd counts a node in its quorum before that has started.
 ///
 /// A reference node keeps its disk and starts with it if it ever joins again. It must never restart with an empty disk
 /// under the same id, because it would have forgotten its votes. For nodes of other systems see
@@ -199,6 +200,9 @@ impl MembershipController {
         };
         let adds_before_start =
             self.interface == MembershipInterface::Administration { adds_before_start: true };
+        let mut newcomers = join.iter().chain(&roster.reported.learners).filter(|node| !leave.contains(node));
+        let may_remove = self.interface == MembershipInterface::Nodes
+            || newcomers.all(|node| roster.is_reported_voter(*node));
         let mut steps = Vec::new();
         for node in join {
             if !roster.has_member(node) && (roster.is_reported_member(node) || !adds_before_start) {
@@ -211,7 +215,7 @@ impl MembershipController {
         }
         for node in leave {
             if roster.is_reported_member(node) {
-                steps.push(MembershipStep::Request(MembershipChange::Remove(node)));
+                steps.extend(may_remove.then_some(MembershipStep::Request(MembershipChange::Remove(node))));
             } else if roster.has_member(node) {
                 roster.stop(node);
                 steps.push(MembershipStep::Stop(node));
@@ -412,5 +416,24 @@ mod tests {
         let repair = controller(&Fault::Repair { kind: FaultKind::Members }).with_interface(interface);
         repair.steps(&mut roster);
         assert_eq!(repair.steps(&mut roster), [MembershipStep::Request(MembershipChange::Add(NodeId(4)))]);
+    }
+
+    #[test]
+    fn a_node_is_removed_only_when_its_replacement_votes() {
+        let (two, four, mut roster) = (NodeId(2), NodeId(4), roster());
+        let interface = MembershipInterface::Administration { adds_before_start: true };
+        let change = |join| controller(&Fault::Members { join, leave: vec![two] }).with_interface(interface);
+        assert_eq!(
+            change(vec![four]).steps(&mut roster),
+            [MembershipStep::Request(MembershipChange::Add(four))]
+        );
+        roster.observe_latest(Membership { voters: NodeId::all(3), learners: vec![four], version: 0 });
+        assert_eq!(change(vec![four]).steps(&mut roster), [MembershipStep::Start(four)]);
+        assert_eq!(change(vec![]).steps(&mut roster), [], "nor does a later change remove it");
+        roster.observe_latest(Membership { voters: NodeId::all(4), ..Membership::default() });
+        assert_eq!(
+            change(vec![four]).steps(&mut roster),
+            [MembershipStep::Request(MembershipChange::Remove(two))]
+        );
     }
 }
