@@ -3,7 +3,7 @@
 //! A bug may need many clients or a single one, long transactions or one contended key. No setting is best for all of them,
 //! so each seed has its own.
 
-use crate::args::{Target, TestArgs, TxnLength};
+use crate::args::{DEFAULT_TIMEOUT, Target, TestArgs, TxnLength};
 use crate::setup;
 use history::Rng;
 use std::time::Duration;
@@ -40,6 +40,8 @@ pub fn draw(args: TestArgs, system: &SystemSpec, seed: u64) -> TestArgs {
     let workload = documented.get((seed % documented.len().max(1) as u64) as usize).copied();
     let concurrency = rng.pick(&CONCURRENCY).copied().unwrap_or("2n");
     let timeout = Duration::from_millis(rng.pick(&TIMEOUTS_MS).copied().unwrap_or(1_000));
+    // On a busy machine, a sound system would miss a shorter one.
+    let timeout = if args.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
     let (keys, length) = (rng.pick(&KEYS).copied().flatten(), rng.pick(&LENGTHS).copied().flatten());
     let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
     let retry = rng.coin(0.3) && system.detects_retries();
@@ -108,6 +110,7 @@ mod tests {
         let delays: BTreeSet<bool> =
             (0..20).map(|seed| drawn(&["--swarm", "--on", "vm"], seed).delay_threads).collect();
         assert_eq!(delays.len(), 2);
+        assert!((0..50).all(|seed| drawn(&["--swarm", "--on", "local"], seed).timeout() >= DEFAULT_TIMEOUT));
     }
 
     #[test]
