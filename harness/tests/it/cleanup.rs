@@ -331,3 +331,19 @@ fn soak_controllers_that_are_killed_at_random_moments_leave_nothing() {
         run(&["test", "raft", "--nodes", "1", "--time-limit", "3s", "--nemesis", "none"], store.path());
     assert_eq!(next.code, Some(0), "{}", next.transcript());
 }
+
+#[test]
+fn a_warden_cleans_up_although_another_process_holds_its_pipe() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let mut controller = std::process::Command::new("sleep").arg("600").spawn().expect("there is sleep");
+    let probe = store.path().join(format!(".tribunal-disk-probe-{}-1", controller.id()));
+    fs::create_dir(&probe).expect("the directory is ours");
+    let mut warden = std::process::Command::new(env!("CARGO_BIN_EXE_tribunal"));
+    warden.args(["warden", "--controller", &controller.id().to_string(), "--directory"]).arg(store.path());
+    let mut warden = warden.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the program starts");
+    let mut ready = warden.stdout.take().expect("it is piped");
+    std::io::Read::read_exact(&mut ready, &mut [0]).expect("it gets ready");
+    controller.kill().and_then(|()| controller.wait()).expect("it is our child");
+    wait_until("the directory of the probe is gone", || !probe.exists());
+    assert!(warden.wait().expect("it is our child").success());
+}

@@ -3,8 +3,8 @@
 //! The kernel removes most parts of a cluster together with its controller: processes, namespaces, packet filters.
 //! Some remain: mounts without a running file system process, objects in a container engine, and faults in containers
 //! that the run did not create. For these, a small process of the same program waits in its own session, at one
-//! end of a pipe. Only the controller holds the other end, and reports through it when nothing is left to clean up. If the
-//! pipe closes without that report, the warden waits until the controller has ended and removes what belonged to it.
+//! end of a pipe. The controller holds the other end, and reports through it when nothing is left to clean up. If the
+//! controller ends without that report, the warden removes what belonged to it.
 //!
 //! It needs no list of what was created, because names identify the owner: the sources of mounts,
 //! containers and control groups contain the PID and start time of the controller. So do the
@@ -21,7 +21,8 @@ use std::fs;
 use std::io::{self, PipeWriter, Read, Write, pipe};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::thread::sleep;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
 /// Sent by the controller if there is nothing to clean up.
@@ -101,11 +102,15 @@ pub fn watch(watch: &WatchedRun) -> Result<(), String> {
     blocked.thread_block().map_err(|why| why.to_string())?;
     // If the write fails, the controller has already ended.
     let _controller_gone = io::stdout().write_all(&[READY]).and_then(|()| io::stdout().flush());
-    if reports_nothing_left(&mut io::stdin().lock()) {
-        return Ok(());
-    }
+    // The pipe may stay open after the end of the controller: a child of it can be frozen before it has closed its copy.
+    let (sender, report) = mpsc::channel();
+    thread::spawn(move || sender.send(reports_nothing_left(&mut io::stdin().lock())));
     while !owner.is_gone() {
-        sleep(POLL_INTERVAL);
+        match report.recv_timeout(POLL_INTERVAL) {
+            Ok(true) => return Ok(()),
+            Ok(false) | Err(RecvTimeoutError::Disconnected) => sleep(POLL_INTERVAL),
+            Err(RecvTimeoutError::Timeout) => {}
+        }
     }
     let done = clear(watch, owner);
     if let Err(left) = &done {
