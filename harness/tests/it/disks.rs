@@ -166,7 +166,8 @@ fn power_cuts(bug: Option<&str>, cycles: u32) -> (u32, Option<String>) {
     for cycle in 1..=cycles {
         test_cluster.write_for(Duration::from_millis(400));
         // One write is in progress during the power cut.
-        test_cluster.begin_write(test_cluster.leader());
+        let leader = test_cluster.settled_leader();
+        test_cluster.begin_write(leader);
         let begun = test_cluster.next;
         std::thread::sleep(Duration::from_micros(200 * u64::from(cycle)));
         let evidence = test_cluster.installed(Fault::Crash { nodes: NodeId::all(3), unsynced: None });
@@ -177,7 +178,9 @@ fn power_cuts(bug: Option<&str>, cycles: u32) -> (u32, Option<String>) {
             evidence.matches("was killed").count() == 3 && evidence.contains("unsynced bytes"),
             "{evidence}"
         );
-        let started = test_cluster.inject(Fault::Repair { kind: FaultKind::Crash });
+        // The followers come back first: the leader would hide what only they have lost.
+        let nodes = NodeId::all(3).into_iter().filter(|node| *node != leader).collect();
+        let started = test_cluster.inject(Fault::Start { nodes });
         if !matches!(started, Injection::Installed(_)) {
             // The log has a gap before a complete entry. This cannot happen to a node that syncs, so it refuses the
             // log.
@@ -193,6 +196,7 @@ fn power_cuts(bug: Option<&str>, cycles: u32) -> (u32, Option<String>) {
             test_cluster.end();
             return (count, Some(explanation));
         }
+        test_cluster.installed(Fault::Repair { kind: FaultKind::Crash });
     }
     assert_eq!(test_cluster.exits, Vec::<String>::new());
     let count = test_cluster.count;
