@@ -8,7 +8,7 @@ use crate::history_file::HistoryFile;
 use crate::read_history::{OUT_OF_TIME, check_options, open};
 use checkers::{Verdict, catalog};
 use cluster::HarnessError;
-use history::formats::{Interpreted, Reader};
+use history::formats::{Interpreted, Reader, Suspicion};
 
 /// Words in the names of anomalies that a write before the beginning of an excerpt can explain.
 const UNWRITTEN: [&str; 6] = ["phantom", "garbage", "unexpected", "future", "out of bounds", "never"];
@@ -71,7 +71,7 @@ impl Readings<'_> {
         }
         let verdict = checked.analysis.verdict;
         if let Some(other) = read.other.filter(|other| other.is_as_likely || verdict == Verdict::Invalid) {
-            let mut reader = reader;
+            let mut reader = reader.clone();
             reader.mapping.get_or_insert_default().add(other.entry)?;
             let second = self.with(&request, &reader).map_or(verdict, |(second, _)| second.analysis.verdict);
             if second != verdict && verdict != Verdict::Unknown {
@@ -85,12 +85,11 @@ impl Readings<'_> {
             }
         }
         if checked.analysis.verdict == Verdict::Invalid {
-            let anomalies = || checked.analysis.reports.iter().flat_map(|report| &report.anomalies);
-            let has = |words: &[&str]| {
-                anomalies().any(|anomaly| words.iter().any(|word| anomaly.name.contains(word)))
-            };
-            let is_explained = read.is_excerpt && has(&UNWRITTEN) && !has(&["stale", "lost element"]);
-            if !read.guesses.is_empty() {
+            let is_explained =
+                read.is_excerpt && has(&checked, &UNWRITTEN) && !has(&checked, &["stale", "lost element"]);
+            if let Some(why) = self.confirm(&read.suspicions, &request, reader) {
+                withhold(&mut checked, why);
+            } else if !read.guesses.is_empty() {
                 withhold(
                     &mut checked,
                     "the anomalies may come from how the file was read: settle that as described above"
@@ -105,6 +104,22 @@ impl Readings<'_> {
             }
         }
         Ok(checked)
+    }
+
+    /// Checks an invalid history with each suspected mapping. Returns what to say about the first one that leaves no anomaly.
+    fn confirm(
+        &mut self,
+        suspicions: &[Suspicion],
+        request: &CheckRequest,
+        mut reader: Reader,
+    ) -> Option<String> {
+        suspicions.iter().find_map(|Suspicion { mapping, option, denial, .. }| {
+            reader.mapping = Some(mapping.clone());
+            let verdict = self.with(request, &reader).ok()?.0.analysis.verdict;
+            (verdict != Verdict::Invalid).then(|| {
+                format!("the history is invalid with {denial}, but {verdict} with {option}: choose one")
+            })
+        })
     }
 
     /// Checks the file as a stream if that leaves no doubts, or else with a mapping.
@@ -134,18 +149,22 @@ impl Readings<'_> {
         }
     }
 
-    /// Adds the guesses that the unread fields of an invalid history allow.
+    /// Adds the guesses that the unread fields and the unwritten values of an invalid history allow.
     fn with_all_fields(
         &self,
         mut checked: CheckedFile,
         mut read: Interpreted,
         mut reader: Reader,
     ) -> (CheckedFile, Interpreted) {
-        if read.has_unread_fields && checked.analysis.verdict == Verdict::Invalid {
+        if (read.has_unread_fields || has(&checked, &["phantom", "unexpected"]))
+            && checked.analysis.verdict == Verdict::Invalid
+        {
             reader.mapping = Some(self.request.mapping.clone());
             let opened = open(&self.source.file, Some(reader.format)).ok();
             let whole = opened.and_then(|opened| reader.scan(opened.source, |_, _| Ok(())).ok());
-            read.guesses = whole.map(|whole| whole.guesses).unwrap_or_default();
+            let whole = whole.unwrap_or_default();
+            read.guesses = whole.guesses.into_iter().filter(|_| read.has_unread_fields).collect();
+            read.suspicions = whole.suspicions;
             checked.warnings.extend(read.guesses.clone());
         }
         (checked, read)
@@ -161,6 +180,12 @@ impl Readings<'_> {
             Attempt::NeedsMapping => Err("the file needs --map".to_owned()),
         }
     }
+}
+
+/// Whether the name of some anomaly has one of these words.
+fn has(checked: &CheckedFile, words: &[&str]) -> bool {
+    let mut anomalies = checked.analysis.reports.iter().flat_map(|report| &report.anomalies);
+    anomalies.any(|anomaly| words.iter().any(|word| anomaly.name.contains(word)))
 }
 
 /// Makes the verdict unknown, for this reason. The anomalies are still shown.

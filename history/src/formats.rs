@@ -54,7 +54,7 @@ pub use mapping::Mapping;
 pub use names::Names;
 pub use naming::Naming;
 pub use numbering::Labels;
-pub use reader::{Interpreted, OtherReading, Reader};
+pub use reader::{Interpreted, OtherReading, Reader, Suspicion};
 pub use table::is_table;
 pub use write::Edn;
 

@@ -266,14 +266,96 @@ fn a_key_may_consist_of_several_fields() {
 }
 
 #[test]
+fn a_part_of_the_key_is_suspected_for_every_kind_of_object() {
+    for (change, read, first, second) in [
+        ("add", "read", "[1]", "[2]"),
+        ("append", "read", "[1]", "[2]"),
+        ("add", "read", "1", "2"),
+        ("write", "read", "1", "2"),
+    ] {
+        let rows = format!(
+            "{change},a,s,1,1,2,OK\n{change},b,s,2,3,4,OK\n{read},b,s,{second},5,6,OK\n{read},a,s,{first},7,8,OK\n"
+        );
+        let table = format!("op,shard,key,value,start,end,status\n{rows}");
+        expect(&table, "", 2, &["invalid with --map ignore=shard, but valid with --map key=shard+key"]);
+        expect(&table, "--map key=key", 2, &["--map key=shard+key"]);
+        expect(&table, "--map key=shard+key", 0, &[]);
+        expect(&table, "--map ignore=shard", 1, &[]);
+        expect(
+            table.replace(&format!("a,s,{first},7"), &format!("a,s,{second},7")),
+            "--map key=shard+key",
+            1,
+            &[],
+        );
+    }
+    let rows =
+        ["put,t,a,x,1,1,2", "put,u,a,x,2,3,4", "put,t,b,x,3,5,6", "get,t,a,x,1,7,8", "get,u,a,x,2,9,10"];
+    let table = format!("op,tenant,db,key,value,start,end,status\n{},OK\n", rows.join(",OK\n"));
+    expect(&table, "", 2, &["--map key=tenant+db+key"]);
+    expect(table + "get,u,b,x,void,11,12,OK\n", "", 2, &["--map key=tenant+db+key,nil=void"]);
+    let records = edn("0 write 1 :key 1 :db 1; 0 write 2 :key 1 :db 2; 0 read nil :key 1 :db 1 > 1");
+    expect(records, "", 2, &["--map key=db+key"]);
+}
+
+#[test]
+fn a_value_that_is_read_only_while_nothing_is_written_may_be_nil() {
+    for (word, written) in [("<deleted>", "1"), ("no entry", "a"), ("-1", "1"), ("0", "1"), ("false", "1")] {
+        let table =
+            format!("op,key,value,start,end\nget,x,{word},1,2\nput,x,{written},3,4\nget,x,{written},5,6\n");
+        expect(&table, "", 2, &[&format!("nil={word}")]);
+        expect(&table, "--map nil=nil", 1, &["phantom"]);
+        expect(format!("{table}get,x,{word},7,8\n"), "", 1, &[]);
+    }
+    let keyed = edn("0 read [:k nil] > [:k :enoent]; 0 write [:k 1]; 0 read [:k nil] > [:k 1]");
+    expect(&keyed, "", 2, &["--map nil=enoent"]);
+    expect(&keyed, "--map nil=enoent", 0, &[]);
+    expect(edn("0 read nil > :not-found; 0 write 1"), "", 2, &["--map nil=not-found"]);
+    expect(edn("0 read nil > 0; 0 write 1"), "", 1, &["--initial 0"]);
+    expect("op,value,start,end\nget,7,1,2\nput,1,3,4\n", "", 1, &["--initial 7"]);
+}
+
+#[test]
+fn what_may_say_that_an_operation_failed_is_not_passed_over() {
+    for (header, rows, option, denial) in [
+        ("", ["", "timeout", ""], "error-text=timeout", "error-text=none"),
+        ("", ["", "ERROR: connection 7 closed", ""], "error-text=error", "error-text=none"),
+        (",msg", [",", ",connection closed", ","], "error=msg,type.ok=return", "ignore=msg,type.ok=ok"),
+        (",timed_out", [",false", ",true", ",false"], "type.ok=return", "type.ok=ok"),
+    ] {
+        let [write, failed, read] = rows;
+        let table = format!(
+            "op,key,start,end,status,value{header}\nput,x,1,2,ok,1{write}\nget,x,3,4,ok,{failed}\nget,x,5,6,ok,1{read}\n"
+        );
+        expect(&table, "", 2, &[&format!("invalid with --map {denial}, but valid with --map {option}:")]);
+        expect(&table, &format!("--map {option}"), 0, &[]);
+        expect(&table, &format!("--map {denial}"), 1, &[]);
+        expect(format!("{table}get,x,7,8,ok,2{read}\n"), "", 1, &["phantom"]);
+    }
+    for (yes, no) in [("1", "0"), ("yes", "no"), ("t", "f")] {
+        let table = format!(
+            "op,key,value,done,start,end,status\nput,x,1,{yes},1,2,ok\nput,x,2,{no},3,4,ok\nget,x,1,,5,6,ok\n"
+        );
+        expect(&table, "", 2, &["fields without a role: done"]);
+        expect(&table, &format!("--map type=done,type.{yes}=ok,type.{no}=fail"), 0, &[]);
+    }
+}
+
+#[test]
+fn the_value_of_an_increment_may_be_its_sum() {
+    let table = |read| format!("op,value,start,end\nincr,1,1,2\nincr,2,3,4\nincr,3,5,6\nget,{read},7,8\n");
+    expect(table(3), "", 2, &["invalid with --map value=value, but valid with --map result=value"]);
+    expect(table(6), "", 0, &[]);
+    expect(table(2), "", 1, &[]);
+}
+
+#[test]
 fn a_word_for_nothing_is_nil_unless_it_is_written() {
     let table = |word: &str| format!("op,value,start,end\nget,{word},1,2\nput,1,3,4\nget,1,5,6\n");
-    for word in ["(nil)", "NOT_FOUND", "undefined", "-"] {
+    for word in ["(nil)", "NOT_FOUND", "ErrNoKey", "key does not exist", "undefined", "-"] {
         expect(table(word), "", 0, &[]);
         expect(table(word) + &format!("get,{word},7,8\n"), "", 1, &["stale"]);
     }
     expect(table("none") + "put,none,7,8\n", "", 1, &["!nil=none"]);
-    expect(table("-1"), "", 1, &["phantom"]);
     expect(table("-1"), "--map nil=-1", 0, &[]);
     expect("{'process': 1, 'type': 'invoke', 'f': 'read', 'value': None}\n", "", 254, &["json.dumps"]);
     expect(

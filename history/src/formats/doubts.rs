@@ -22,7 +22,7 @@ pub(super) struct Doubts {
     field: Option<(String, Role)>,
     /// Whether a successful read has fields that Jepsen does not define.
     reads_have_others: bool,
-    /// Whether an invocation has such fields, and is neither a transaction nor names its object.
+    /// Whether an invocation has such fields, and its value is neither a transaction nor a pair.
     pub calls_have_others: bool,
 }
 
@@ -40,7 +40,7 @@ impl Doubts {
             return;
         }
         let is_plain = || record.value.is_none_or(|value| !matches!(tape.node(value), Node::Items { .. }));
-        self.calls_have_others |= kind == RecordType::Invoke && record.key.is_none() && is_plain();
+        self.calls_have_others |= kind == RecordType::Invoke && is_plain();
         self.reads_have_others |=
             kind == RecordType::Ok && matches!(record.f.and_then(|f| tape.word(f)), Some(b"read" | b"get"));
         for (field, value) in tape.pairs(tape.root()) {

@@ -9,6 +9,7 @@ mod fields;
 mod meaning;
 mod sheet;
 mod spans;
+mod suspicions;
 mod timeline;
 mod values;
 
@@ -22,7 +23,7 @@ use fields::Fields;
 use meaning::Entry;
 pub(super) use sheet::Sheet;
 use std::fmt::Write;
-use timeline::{Step, Timeline};
+use timeline::{Operation, Step, Timeline};
 use values::Values;
 
 /// What the user must know about how a file was read.
@@ -58,6 +59,8 @@ pub(super) fn convert(
     let (entries, skipped) = meaning::entries(&fields, mapping, &mut notes)?;
     let timeline = Timeline::of(&entries, &fields, mapping, &mut notes)?;
     let values = Values::new(&fields, &timeline.operations, mapping, &mut notes)?;
+    let is_jepsen = notes.entries.is_empty() && timeline.operations.iter().all(Operation::has_call);
+    let suspicions = suspicions::find(&values, &timeline.operations, mapping, is_jepsen);
     let unit = label_unit(&entries, sheet);
     let all_times = || timeline.steps.iter().filter_map(|step| step.time);
     let bounds = [all_times().min(), all_times().max()].map(Option::unwrap_or_default);
@@ -84,7 +87,8 @@ pub(super) fn convert(
         .warnings
         .splice(0..0, guessed.into_iter().chain(notes.warnings).chain(notes.guesses.clone()));
     read.scanned.skipped += skipped;
-    Ok(Interpreted { guesses: notes.guesses, other: notes.other, is_excerpt: notes.is_excerpt, ..read })
+    let Notes { guesses, other, is_excerpt, .. } = notes;
+    Ok(Interpreted { guesses, other, suspicions, is_excerpt, ..read })
 }
 
 /// Returns what identifies a record for the user.

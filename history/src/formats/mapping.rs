@@ -21,6 +21,8 @@ pub struct Mapping {
     pub(super) unit: Option<i128>,
     /// The results of reads that mean that the object does not exist.
     pub(super) absent: Vec<String>,
+    /// The parts of results that show that a read failed, in lower case; `None` if the user did not say.
+    pub(super) error_texts: Option<Vec<String>>,
     /// Whether a string of digits equals the integer.
     pub(super) digits_are_numbers: Option<bool>,
 }
@@ -88,12 +90,17 @@ impl Mapping {
                 self.unit = Some(unit.ok_or("the unit is s, ms, us or ns")?.1);
             }
             ("nil", None, _) => self.absent.push(value.to_owned()),
+            ("errortext", None, _) => {
+                self.error_texts
+                    .get_or_insert_default()
+                    .extend((choice != "none").then(|| value.to_lowercase()));
+            }
             ("ignore", None, _) => self.ignored.push(value.to_owned()),
             _ => {
                 let is_named = |role: &Role| word.is_none() && (role.name() == name || role.field() == name);
                 let role = Role::ALL.into_iter().find(is_named).ok_or_else(|| {
                     let roles = Role::ALL.map(Role::name).join(", ");
-                    format!("before the = stands one of {roles}, ignore, nil, order, unit, digits, function.NAME and type.NAME")
+                    format!("before the = stands one of {roles}, ignore, nil, error-text, order, unit, digits, function.NAME and type.NAME")
                 })?;
                 self.fields.entry(role).or_default().push(value.to_owned());
             }

@@ -44,6 +44,8 @@ pub struct Interpreted {
     pub guesses: Vec<String>,
     /// Another order of events that the file allows.
     pub other: Option<OtherReading>,
+    /// The mappings that the file hints at. If one of them leaves no anomaly, the file may mean it.
+    pub suspicions: Vec<Suspicion>,
     /// Whether the file begins in the middle of a history, so that reads may return values of earlier writes.
     pub is_excerpt: bool,
     /// Whether some reads are marked as final.
@@ -60,6 +62,18 @@ pub struct OtherReading {
     pub entry: &'static str,
     /// Whether the file supports the other reading as well as the chosen one.
     pub is_as_likely: bool,
+}
+
+/// A mapping that a file hints at, such as one with more parts of the key.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Suspicion {
+    /// The whole mapping, with the entries of the user.
+    pub mapping: Mapping,
+    /// The option that selects it.
+    pub option: String,
+    /// The option that rules it out.
+    pub denial: String,
 }
 
 type Visit<'v> = &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>;

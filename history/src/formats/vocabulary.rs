@@ -113,7 +113,17 @@ pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
 
 /// Whether programs write this word for an object that does not exist.
 pub(super) fn means_absent(word: &str) -> bool {
-    word == "-" || position("nil null none undefined na notfound missing empty", &plain(word)).is_some()
+    let plain = plain(word);
+    word == "-"
+        || position("nil null none undefined na missing empty", &plain).is_some()
+        || ["notfound", "nokey", "nosuchkey", "notexist"].iter().any(|part| plain.contains(part))
+}
+
+/// Returns the part of a text that makes it read like the message of an error.
+pub(super) fn error_text(text: &str) -> Option<&'static str> {
+    let lower = text.to_lowercase();
+    let parts = "error,err,exception,timeout,timed out,deadline,fail,refused,reset,unavailable,unknown";
+    parts.split(',').find(|part| lower.contains(part))
 }
 
 /// Returns how well the field with this path, such as `Input.Key`, fits a role: 0 is best, `None` not at all.

@@ -136,7 +136,7 @@ impl<'s> Fields<'s> {
                 (1..rows().count()).contains(&cells.len()) || (2..cells.len()).contains(&different)
             })
         };
-        self.note(self.unused().filter(could_matter).take(SHOWN_FIELDS).collect(), notes);
+        self.note(self.unused().filter(could_matter).take(SHOWN_FIELDS).collect(), entries, notes);
     }
 
     /// Notes the fields that could name the object in records of Jepsen, which often have more fields: those that every
@@ -158,21 +158,30 @@ impl<'s> Fields<'s> {
             let clients: FxHashSet<_> = calls().map(|entry| entry.client).collect();
             calls().all(cell) && values.len() < calls().count() && clients.len() < pairs.len()
         };
-        self.note(self.unused().filter(could_be_key).take(SHOWN_FIELDS).collect(), notes);
+        self.note(self.unused().filter(could_be_key).take(SHOWN_FIELDS).collect(), entries, notes);
     }
 
-    fn note(&self, unused: Vec<usize>, notes: &mut Notes) {
+    fn note(&self, unused: Vec<usize>, entries: &[Entry<'_>], notes: &mut Notes) {
         let Some(first) = unused.first() else { return };
         let ignore: Vec<String> =
             unused.iter().map(|column| format!("ignore={}", quoted(&self.sheet.columns[*column]))).collect();
-        let is_flag = |column: &usize| self.sheet.cells(*column).all(|cell| matches!(cell, "true" | "false"));
+        let is_flag = |column: &&usize| {
+            let reads = entries.iter().filter(|entry| vocabulary::has_result(entry.function));
+            // A count of changed rows is a flag, too.
+            let is_of_changes = reads.into_iter().all(|read| read.row.cell(**column).is_none());
+            self.sheet.cells(**column).all(|cell| match &*vocabulary::plain(cell) {
+                "true" | "false" | "yes" | "no" | "t" | "f" | "y" | "n" => true,
+                cell => is_of_changes && matches!(cell, "0" | "1"),
+            })
+        };
         let vacant = [Role::Key, Role::Type].into_iter().find(|role| !self.has(*role));
-        let vacant = vacant.or(unused.iter().any(is_flag).then_some(Role::Error));
+        let vacant =
+            vacant.map(|role| (role, first)).or(unused.iter().find(is_flag).map(|flag| (Role::Error, flag)));
         let fields = self.list(unused.iter().copied());
         match vacant {
-            Some(role) => notes.guesses.push(format!(
+            Some((role, column)) => notes.guesses.push(format!(
                 "fields without a role: {fields}; give them one, as in {}, or add {}",
-                option(&[self.entry(role, *first)]),
+                option(&[self.entry(role, *column)]),
                 option(&ignore)
             )),
             None => notes.warnings.push(format!("fields without a role: {fields}")),

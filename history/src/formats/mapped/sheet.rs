@@ -23,6 +23,8 @@ pub(in super::super) struct Sheet {
     numbers: FxHashMap<String, usize>,
     pub(super) rows: Vec<Row>,
     pub(super) etcd: Etcd,
+    /// Whether the user said what registers hold in the beginning, or what nil means.
+    pub(super) has_initial: bool,
     /// The fields that the user named.
     named: Vec<String>,
     digits_are_numbers: bool,
@@ -58,6 +60,7 @@ impl Sheet {
             numbers: FxHashMap::default(),
             rows: Vec::new(),
             etcd: Etcd::default(),
+            has_initial: reader.options.initial.is_some() || reader.options.nil_is_unknown,
             named: mapping.fields.values().flatten().cloned().collect(),
             digits_are_numbers: mapping.digits_are_numbers == Some(true),
             records: 0,

@@ -19,17 +19,16 @@ pub(super) struct Values<'f> {
     is_keyed: bool,
     /// The results of reads that mean that the object does not exist.
     absent: BTreeSet<String>,
+    /// The parts of results that show that a read failed, in lower case.
+    error_texts: Vec<String>,
 }
-
-/// The number of fields without a role that are examined for being a part of the key.
-const SUSPECTED_FIELDS: usize = 20;
 
 type Cell<'c> = Option<Cow<'c, str>>;
 
 /// Whether an error is one: programs without null write the zero of a type instead.
-fn is_error(cell: &str) -> bool {
+pub(super) fn is_error(cell: &str) -> bool {
     let is_success = cell != "true" && vocabulary::kind(word(cell)) == Some(Kind::Ok);
-    !is_success && !matches!(word(cell), "" | "0" | "false" | "{}" | "[]" | "<nil>")
+    !is_success && !matches!(word(cell), "" | "0" | "false" | "no" | "{}" | "[]" | "<nil>")
 }
 
 impl<'f> Values<'f> {
@@ -43,7 +42,9 @@ impl<'f> Values<'f> {
         mapping: &Mapping,
         notes: &mut Notes,
     ) -> Result<Values<'f>, ReadError> {
-        let mut values = Values { fields, is_keyed: false, absent: mapping.absent.iter().cloned().collect() };
+        let absent = mapping.absent.iter().cloned().collect();
+        let error_texts = mapping.error_texts.clone().unwrap_or_default();
+        let mut values = Values { fields, is_keyed: false, absent, error_texts };
         let is_write = |operation: &&Operation<'_>| {
             matches!(operation.first.function, "write" | "put" | "add" | "append")
         };
@@ -86,7 +87,6 @@ impl<'f> Values<'f> {
         }
         values.note_results_of_changes(operations, notes);
         values.guess_absent(operations, notes);
-        values.note_part_of_key(operations, notes);
         Ok(values)
     }
 
@@ -109,76 +109,50 @@ impl<'f> Values<'f> {
         }
     }
 
-    /// Returns the operations that read a value, each with the word for that value.
-    fn reads<'o>(&self, operations: &'o [Operation<'o>]) -> Vec<(&'o Operation<'o>, String)> {
+    /// Returns the word for a value, without the key that it may name.
+    fn bare(&self, cell: &str) -> String {
+        let pair = self.is_keyed.then(|| self.pair(cell)).flatten();
+        word(pair.as_ref().map_or(cell, |[_, value]| value)).to_owned()
+    }
+
+    /// Returns the suitable words that reads returned although nothing may have written them, in the order of the history.
+    pub fn unwritten(&self, operations: &[Operation<'_>], suits: impl Fn(&String) -> bool) -> Vec<String> {
         let is_read = |operation: &&Operation<'_>| {
             matches!(operation.first.function, "read" | "get" | "dequeue") && self.kind(operation) == Kind::Ok
         };
-        operations
-            .iter()
-            .filter(is_read)
-            .filter_map(|read| Some((read, word(&self.result(read)?).to_owned())))
-            .collect()
-    }
-
-    /// Returns the words for the values that operations may have written, each with its operation.
-    fn writes<'o>(
-        &self,
-        operations: &'o [Operation<'o>],
-    ) -> impl Iterator<Item = (&'o Operation<'o>, &'o str)> {
-        let changes = operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
-        changes.filter_map(|change| {
-            Some((
-                change,
-                word(change.cell(self.fields, Role::To).or(change.cell(self.fields, Role::Value))?),
-            ))
-        })
+        let read = operations.iter().filter(is_read).filter_map(|read| Some(self.bare(&self.result(read)?)));
+        let mut words: Vec<String> = read.filter(suits).collect();
+        if !words.is_empty() {
+            let written = |change: &Operation<'_>| {
+                let value = self.bare(&self.argument(change)?);
+                let swap = (change.first.function == "cas").then(|| self.pair(&value)).flatten();
+                Some(swap.map_or(value, |[_, new]| word(&new).to_owned()))
+            };
+            let changes =
+                operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
+            let mut known: FxHashSet<String> = changes.filter_map(written).collect();
+            words.retain(|word| known.insert(word.clone()));
+        }
+        words
     }
 
     /// Takes words such as `null` and `NOT_FOUND` for nil, unless they are also written.
     fn guess_absent(&mut self, operations: &[Operation<'_>], notes: &mut Notes) {
-        let mut words: BTreeSet<String> = self.reads(operations).into_iter().map(|(_, word)| word).collect();
-        words.retain(|word| vocabulary::means_absent(word) && !self.absent.contains(word));
-        if !words.is_empty() {
-            for (_, written) in self.writes(operations) {
-                words.remove(written);
-            }
-        }
+        let is_new = |word: &String| {
+            vocabulary::means_absent(word) && !self.absent.contains(word) && !(self.is_keyed && word == "nil")
+        };
+        let words = self.unwritten(operations, is_new);
         notes.entries.extend(words.iter().map(|word| format!("nil={}", quoted(word))));
         self.absent.extend(words);
     }
 
-    /// Notes a field without a role that may be a part of the key, such as a bucket: one key occurs with several of its values,
-    /// and no read returns what was written with another one.
-    fn note_part_of_key(&self, operations: &[Operation<'_>], notes: &mut Notes) {
-        let fields = self.fields;
-        let Some(key) = fields.path(Role::Key).filter(|_| fields.unused().next().is_some()) else { return };
-        let mut reads = self.reads(operations);
-        reads.retain(|(_, word)| !word.is_empty() && !self.absent.contains(word));
-        let keys: FxHashSet<_> =
-            operations.iter().map(|operation| operation.cell(fields, Role::Key)).collect();
-        let is_part = |column: &usize| {
-            let object = |operation: &Operation<'_>| {
-                (
-                    operation.first.row.cell(*column).map(str::to_owned),
-                    operation.cell(fields, Role::Key).map(str::to_owned),
-                )
-            };
-            let objects: FxHashSet<_> = operations.iter().map(object).collect();
-            let written: FxHashSet<_> =
-                self.writes(operations).map(|(write, word)| (object(write), word)).collect();
-            (keys.len() + 1..operations.len()).contains(&objects.len())
-                && objects.iter().all(|(part, _)| part.is_some())
-                && reads.iter().all(|(read, word)| written.contains(&(object(read), word.as_str())))
-        };
-        if let Some(column) = fields.unused().take(SUSPECTED_FIELDS).find(is_part) {
-            let name = quoted(&fields.sheet.columns[column]);
-            let (joined, ignore) =
-                (option(&[format!("key={name}+{}", quoted(key))]), option(&[format!("ignore={name}")]));
-            notes
-                .guesses
-                .push(format!("the field {name:?} may be a part of the key: add {joined}, or else {ignore}"));
+    /// Returns a result with nil in place of a word for it.
+    fn without_absent<'c>(&self, result: Cow<'c, str>) -> Cell<'c> {
+        if self.absent.is_empty() || !self.absent.contains(&self.bare(&result)) {
+            return Some(result);
         }
+        let [key, _] = self.pair(&result).filter(|_| self.is_keyed)?;
+        Some(format!("[{key} nil]").into())
     }
 
     /// Returns the two items of a cell, if it is a pair.
@@ -293,13 +267,25 @@ impl<'f> Values<'f> {
             && self.verdict(operation).is_some_and(is_unclear)
     }
 
+    fn has_error_text(&self, operation: &Operation<'_>) -> bool {
+        let is_error = |result: Cow<'_, str>| {
+            let lower = result.to_lowercase();
+            self.error_texts.iter().any(|text| lower.contains(text))
+                && !self.absent.contains(&self.bare(&result))
+        };
+        !self.error_texts.is_empty()
+            && vocabulary::has_result(operation.first.function)
+            && self.result(operation).is_some_and(is_error)
+    }
+
     /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a failure.
-    fn kind(&self, operation: &Operation<'_>) -> Kind {
+    pub fn kind(&self, operation: &Operation<'_>) -> Kind {
         let Some(done) = operation.done else { return Kind::Info };
         let has_error = self.fields.cell(done.row, Role::Error).is_some_and(is_error);
         let said = self.verdict(operation).and_then(|result| vocabulary::kind(word(result)));
         let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(|found| word(found) == "false");
         let kind = match (done.kind, said) {
+            (Kind::Ok | Kind::Return, _) if self.has_error_text(operation) => Kind::Info,
             (Kind::Return | Kind::Refused, _) if has_error => Kind::Info,
             (Kind::Return, _) if self.has_unclear_result(operation) => Kind::Info,
             (Kind::Ok | Kind::Return, Some(kind @ (Kind::Fail | Kind::Info | Kind::Refused))) => kind,
@@ -327,7 +313,7 @@ impl<'f> Values<'f> {
         let value = cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed);
         match self.kind(operation) {
             Kind::Ok if vocabulary::has_result(function) => {
-                ("ok", self.result(operation).filter(|result| !self.absent.contains(word(result))))
+                ("ok", self.result(operation).and_then(|result| self.without_absent(result)))
             }
             Kind::Ok if matches!(function, "acquire" | "lock") => {
                 ("ok", cell(Role::Result).map(Cow::Borrowed).or(value))
