@@ -72,6 +72,7 @@ mod checker_set;
 mod consistency;
 mod deprecated;
 mod explanation;
+mod names;
 pub mod objects;
 mod run;
 mod specification;

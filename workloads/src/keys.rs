@@ -5,12 +5,14 @@
 //! regardless of the length of the run. Some reads return to replaced keys.
 
 use history::{Key, Rng};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
 /// The distribution of calls over the keys in use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum KeyDistribution {
     /// All keys are equally likely.
     #[default]

@@ -17,7 +17,7 @@ pub(super) enum Alias {
 use Alias::{Instead, Level, Model};
 
 /// The names that other tools use, each with its meaning. They are in the normal form that
-/// [`normalize`](crate::catalog::names::normalize) returns.
+/// [`normalize`](crate::names::normalize) returns.
 pub(super) const ALIASES: &[(&str, Alias)] = &[
     // Knossos.
     ("cas-register", Model("register")),

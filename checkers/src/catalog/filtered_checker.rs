@@ -1,12 +1,10 @@
 //! Restricts a checker to its own operations in a history about several kinds of objects.
 
 use crate::catalog::CallFilter;
+use crate::checker::LEFT_OUT;
 use crate::{Budget, Checker, OnlineChecker, Report, weight};
-use history::{AwaitedEvent, Event, History, NodeId, ProcessId, TimedEvent};
+use history::{Event, History, ProcessId, TimedEvent};
 use rustc_hash::FxHashSet;
-
-/// Replaces each event of an operation that a checker does not get. It has no meaning for any checker.
-pub(crate) const LEFT_OUT: Event = Event::Noticed { moment: AwaitedEvent::Started, node: NodeId(0) };
 
 /// A checker that gets only some of the operations. Events of the others are replaced by [`LEFT_OUT`], so that
 /// all events keep their indexes.

@@ -7,9 +7,8 @@
 mod aliases;
 mod filtered_checker;
 mod guess;
-pub(crate) mod names;
 
-use crate::catalog::names::{did_you_mean, normalize};
+use crate::names::{did_you_mean, normalize};
 use crate::objects::eventual::{EventualCounter, EventualSet};
 use crate::objects::lock::mutex::Mutex;
 use crate::objects::lock::reentrant::{FencingTokens, ReentrantLock};
@@ -24,7 +23,6 @@ use crate::{
     RwRegister, Sequential, Sessions, SetFull, Staleness, Stats, TornCommit, TotalQueue, UniqueIds, Watch,
 };
 use aliases::{ALIASES, Alias};
-pub(crate) use filtered_checker::LEFT_OUT;
 pub(crate) use guess::CallFilter;
 pub use guess::Guess;
 use history::NodeId;

@@ -46,7 +46,7 @@ pub(crate) fn ends_early(cause: impl std::fmt::Display) -> String {
 /// Returns the reason of a failed operation, if the operation may have taken effect all the same.
 pub(crate) fn ambiguous_failure(outcome: &Outcome) -> Option<&str> {
     let Outcome::Fail(FailReason::Other(reason)) = outcome else { return None };
-    let plain = crate::catalog::names::normalize(reason);
+    let plain = crate::names::normalize(reason);
     let has = |parts: &[&str]| parts.iter().any(|part| plain.contains(part));
     (has(&UNCLEAR) && !has(&CERTAIN)).then_some(reason)
 }

@@ -2,7 +2,7 @@
 
 use super::phenomenon::{Order, Phenomenon};
 use super::saturate::ExecutionKind;
-use crate::catalog::names::{did_you_mean, normalize};
+use crate::names::{did_you_mean, normalize};
 use std::fmt;
 use std::str::FromStr;
 

@@ -25,6 +25,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-live", &["tribunal-history", "tribunal-cluster", "tribunal-agent", LINUX]),
     ("tribunal-agent", &["tribunal-history", LINUX]),
     ("tribunal-node", &["tribunal-history", "tribunal-protocols"]),
+    ("tribunal-vm", &["tribunal-history", "tribunal-cluster", "tribunal-live", "tribunal-systems", LINUX]),
     (LINUX, &[]),
     (CRYPTO, &[]),
     (TIERS, &[]),
@@ -159,6 +160,13 @@ fn tests_use_the_libraries_of_the_program_with_the_same_features() {
         program.len() > 100 && different.is_empty(),
         "add their features in harness/Cargo.toml: {different:#?}"
     );
+}
+
+#[test]
+fn the_library_needs_neither_clap_nor_ssh() {
+    let tree = cargo("tree --package tribunal --no-default-features --edges normal --prefix none");
+    let has = |name: &str| tree.lines().any(|line| line.split(' ').next() == Some(name));
+    assert_eq!(["tokio", "clap", "ssh2", "openssl-sys"].map(has), [true, false, false, false]);
 }
 
 #[test]

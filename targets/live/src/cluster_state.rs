@@ -3,11 +3,11 @@
 use crate::clock_faults::ClockFaults;
 use crate::data_corruption::DataCorruption;
 use crate::faults::processes;
-use crate::hosts::{Hosts, Placement};
 use crate::lossy_disks::LossyDisks;
 use crate::members::Members;
 use crate::message_logs;
 use crate::node::{Node, ProcessState};
+use crate::platform::{Hosts, Placement};
 use crate::resource_limits::ResourceLimits;
 use cluster::{ClusterEvent, HarnessError, NodeConfig, System};
 use history::{Call, CallId, Injection, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
@@ -358,9 +358,10 @@ fn prepare(config: &NodeConfig) -> Result<(), HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hosts::{ChildProcess, Endpoint, LocalPlatform, Platform};
+    use crate::hosts::LocalPlatform;
     use crate::network::Network;
     use crate::node::EXIT_TIMEOUT;
+    use crate::platform::{ChildProcess, Endpoint, Platform};
     use crate::sleeper::Sleeper;
     use cluster::{Addresses, BoxFuture, Connecting, Framing, NodeCommand, NodeStatus, Ports};
     use history::{CallKind, Value};

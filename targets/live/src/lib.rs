@@ -30,6 +30,7 @@ mod earlier_runs;
 mod faults;
 mod hosts;
 mod link;
+mod link_conversions;
 mod live_cluster;
 mod lossy_disks;
 mod members;
@@ -38,6 +39,7 @@ mod message_reader;
 mod network;
 mod node;
 mod node_control;
+mod platform;
 mod process;
 mod proxies;
 mod proxy;
@@ -46,6 +48,7 @@ mod refusing_control;
 mod resource_limits;
 #[cfg(test)]
 mod sleeper;
+#[cfg(feature = "ssh")]
 pub mod ssh;
 mod sync_count;
 mod tether;
@@ -56,11 +59,12 @@ pub mod warden;
 mod worker;
 
 pub use docker::LABEL as DOCKER_LABEL;
-pub use hosts::{
-    ContainerizedSystem, DockerOptions, DockerPlatform, Hosts, Platform, SshPlatform, netns_ability,
-};
+#[cfg(feature = "ssh")]
+pub use hosts::SshPlatform;
+pub use hosts::{ContainerizedSystem, DockerOptions, DockerPlatform, netns_ability};
 pub use live_cluster::LiveCluster;
 pub use node_control::NodeControl;
+pub use platform::{Hosts, Platform};
 pub use resource_limits::clean as clean_groups;
 
 /// Reverts the faults that killed runs have left in containers which this program did not create, for `tribunal clean`.
@@ -82,4 +86,5 @@ pub type NetnsCluster = LiveCluster<hosts::NetnsPlatform>;
 pub type DockerCluster = LiveCluster<DockerPlatform>;
 
 /// The cluster of `--on ssh`: one node on each of several hosts that are reached over SSH.
+#[cfg(feature = "ssh")]
 pub type SshCluster = LiveCluster<SshPlatform>;

@@ -3,9 +3,9 @@
 use crate::cluster_state::ClusterState;
 use crate::earlier_runs;
 use crate::faults;
-use crate::hosts::Platform;
 use crate::message_logs;
 use crate::node::{EXIT_TIMEOUT, Node};
+use crate::platform::Platform;
 use crate::resource_limits;
 use crate::thread_delays::ThreadDelays;
 use crate::worker::{self, Job};

@@ -4,9 +4,9 @@ mod process_state;
 
 pub use process_state::{NodeProcess, ProcessState, Serving};
 
-use crate::hosts::{ChildProcess, Hosts};
 use crate::members::JoinedCluster;
 use crate::node_control::NodeControl;
+use crate::platform::{ChildProcess, Hosts};
 use crate::sync_count::SyncCount;
 use crate::wall_clock_offset::WallClockOffset;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};

@@ -9,53 +9,54 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// The arguments of `tribunal node`, which runs one reference node.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone)]
+#[cfg_attr(feature = "clap", derive(clap::Args))]
 pub struct NodeArgs {
     /// Id of the node: n1, n2, …
-    #[arg(long)]
+    #[cfg_attr(feature = "clap", arg(long))]
     pub id: NodeId,
     /// Protocol that the node runs, such as raft or paxos (see `tribunal list systems`)
-    #[arg(long, default_value = "raft")]
+    #[cfg_attr(feature = "clap", arg(long, default_value = "raft"))]
     pub protocol: String,
     /// Known bug to enable in the protocol, to test Tribunal itself (see `tribunal list bugs`)
-    #[arg(long, alias = "flaw")]
+    #[cfg_attr(feature = "clap", arg(long, alias = "flaw"))]
     pub bug: Option<String>,
     /// Data directory of the node, for its write-ahead log
-    #[arg(long)]
+    #[cfg_attr(feature = "clap", arg(long))]
     pub data: PathBuf,
     /// Address of a peer, such as n2=127.0.0.1:4711; once for each peer
-    #[arg(long = "peer", value_name = "NODE=ADDRESS")]
+    #[cfg_attr(feature = "clap", arg(long = "peer", value_name = "NODE=ADDRESS"))]
     pub peers: Vec<Peer>,
     /// Node that is not an initial member of the cluster and may join later; once for each
-    #[arg(long = "spare", value_name = "NODE")]
+    #[cfg_attr(feature = "clap", arg(long = "spare", value_name = "NODE"))]
     pub spares: Vec<NodeId>,
     /// Address to listen on
-    #[arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST)))]
     pub listen: IpAddr,
     /// Ports to listen on for other nodes, for clients and for control; 0 lets the operating system choose
-    #[arg(long, value_name = "PEERS,CLIENTS,CONTROL", default_value = "0,0,0")]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "PEERS,CLIENTS,CONTROL", default_value = "0,0,0"))]
     pub ports: Ports,
     /// File to write the node's addresses to, once it is ready to serve
-    #[arg(long)]
+    #[cfg_attr(feature = "clap", arg(long))]
     pub ready: PathBuf,
     /// File in which to log the messages that are sent to peers and received from them
-    #[arg(long, value_name = "FILE")]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "FILE"))]
     pub messages: Option<PathBuf>,
     /// Random seed for the choices of the protocol, such as election timeouts
-    #[arg(long, default_value_t = 0)]
+    #[cfg_attr(feature = "clap", arg(long, default_value_t = 0))]
     pub seed: u64,
     /// Interval between a leader's heartbeats, in milliseconds; by default 50
-    #[arg(long)]
+    #[cfg_attr(feature = "clap", arg(long))]
     pub heartbeat_ms: Option<u64>,
     /// Minimum time without a heartbeat before an election, in milliseconds; by default 300. The maximum is twice as long
-    #[arg(long)]
+    #[cfg_attr(feature = "clap", arg(long))]
     pub election_ms: Option<u64>,
     /// Process id of the parent; the node exits when the parent does
-    #[arg(long, value_name = "PID")]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "PID"))]
     pub parent: Option<i32>,
     /// Exit if nothing connects to the control port for this long, or for a hundred times as long after the start; for nodes
     /// that cannot observe their parent process
-    #[arg(long, value_name = "MS", env = "TRIBUNAL_LEASE_MS")]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "MS", env = "TRIBUNAL_LEASE_MS"))]
     pub lease_ms: Option<u64>,
 }
 

@@ -224,3 +224,10 @@ pub trait ClusterInvariants<P> {
     /// Returns the violated invariant.
     fn observe(&mut self, node: NodeId, state: Option<&P>) -> Result<(), Box<InvariantViolation>>;
 }
+
+/// For a protocol that is checked only by what its clients observe.
+impl<P> ClusterInvariants<P> for () {
+    fn observe(&mut self, _: NodeId, _: Option<&P>) -> Result<(), Box<InvariantViolation>> {
+        Ok(())
+    }
+}

@@ -6,7 +6,7 @@
 //! client.
 
 use super::{Action, client_of};
-use crate::catalog::LEFT_OUT;
+use crate::checker::LEFT_OUT;
 use crate::{Budget, Interpretation, Linearizable, Model, NEVER, Object};
 use history::{Call, History, IdInfo, Key, NodeId, Op, Outcome, ProcessId};
 use rustc_hash::FxHashMap;

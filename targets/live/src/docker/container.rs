@@ -3,8 +3,8 @@
 use super::container_info::ContainerInfo;
 use super::container_process::ContainerProcess;
 use super::engine::Engine;
-use crate::hosts::ChildProcess;
 use crate::node::REPORT_TIMEOUT;
+use crate::platform::ChildProcess;
 use crate::process;
 use linux::pidfd::ProcessHandle;
 use nix::sys::signal::{Signal, kill};

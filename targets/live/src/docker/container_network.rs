@@ -6,8 +6,8 @@
 
 use super::container_info::Attachment;
 use super::container_process::ContainerProcess;
-use crate::hosts::{link_counts, policy};
 use crate::link::{LinkCondition, LinkCounts};
+use crate::link_conversions::{counts as link_counts, policy};
 use crate::network::{Network, TrafficUnit};
 use history::{Link, LinkFault, NodeId};
 use linux::net::{InputFilter, Namespace, NetError, Traffic};

@@ -1,6 +1,6 @@
 //! The state of the process of one node.
 
-use crate::hosts::Endpoint;
+use crate::platform::Endpoint;
 use crate::wall_clock_offset::WallClockOffset;
 use cluster::NodeStatus;
 use nix::unistd::Pid;

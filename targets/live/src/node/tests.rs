@@ -1,7 +1,8 @@
 //! Tests nodes with processes that do nothing.
 
 use super::*;
-use crate::hosts::{LocalPlatform, Placement, Platform};
+use crate::hosts::LocalPlatform;
+use crate::platform::{Placement, Platform};
 use crate::sleeper::Sleeper;
 use cluster::Framing;
 use history::Rng;

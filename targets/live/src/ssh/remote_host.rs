@@ -4,7 +4,7 @@ use super::agent_connection::{AgentConnection, AgentEvent, AgentLaunch, PendingA
 use super::deploy::AgentProgram;
 use super::session::Connection;
 use super::{HostLine, SshOptions};
-use crate::hosts::ChildProcess;
+use crate::platform::ChildProcess;
 use agent::protocol::{Answer, Command as Line, Request, SourceFaults};
 use cluster::HarnessError;
 use history::NodeId;

@@ -80,16 +80,17 @@ pub struct SupervisorStatus {
 }
 
 /// The arguments of `tribunal supervise`, which runs the processes of one node.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone)]
+#[cfg_attr(feature = "clap", derive(clap::Args))]
 pub struct SuperviseArgs {
     /// What to run, as JSON
     spec: String,
     /// Process id of the parent; the node exits when the parent does
-    #[arg(long, value_name = "PID")]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "PID"))]
     parent: Option<i32>,
     /// Exit if the status is not requested for this long, or for a hundred times as long after the start; for nodes that
     /// cannot observe their parent process
-    #[arg(long, value_name = "MS", env = "TRIBUNAL_LEASE_MS")]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "MS", env = "TRIBUNAL_LEASE_MS"))]
     lease_ms: Option<u64>,
 }
 

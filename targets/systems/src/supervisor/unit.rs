@@ -25,7 +25,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const END_DELAY: Duration = Duration::from_millis(200);
 
 /// The arguments of `tribunal unit`, which represents a service that systemd runs.
-#[derive(Debug, Clone, clap::Args)]
+#[derive(Debug, Clone)]
+#[cfg_attr(feature = "clap", derive(clap::Args))]
 pub struct UnitArgs {
     /// Name of the unit
     name: String,

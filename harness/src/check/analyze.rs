@@ -1,0 +1,230 @@
+//! Checks a history with all checkers of its workload; used by `tribunal test` and `tribunal check`.
+
+use crate::check::fault_results::{self, FaultAttempt, FaultCounts};
+use crate::check::read_history::{read_whole, truncation_note};
+use crate::check::statistics::Statistics;
+use crate::check::tally::Tally;
+use crate::store::history_file::HistoryFile;
+use crate::store::run_directory::TestFile;
+use checkers::{
+    Availability, Budget, Checker, Coverage, Invariants, Report, UnexpectedExits, Verdict, check_all,
+};
+use cluster::HarnessError;
+use history::formats::{Format, Options};
+use history::{Event, FaultKind, History, Rng, TimedEvent};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use workloads::{Settings, Workload};
+
+/// Selects the checkers of a history: those of a workload, and optionally general ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CheckSpec {
+    /// The name of the workload whose checkers are run, such as `register`.
+    pub workload: String,
+    /// The consistency model to check, such as `sequential`; `None` for the strongest that the workload can check.
+    pub expect: Option<String>,
+    /// The kinds of faults that were requested. With `check_coverage`, each must have taken effect.
+    pub nemesis: Vec<FaultKind>,
+    /// Whether the verdict is `unknown` if hardly any operation succeeded or a requested fault never took effect. Only
+    /// for runs of `tribunal test`.
+    pub check_coverage: bool,
+    /// Whether to report that protocol invariants held, such as at most one leader per term. Only the simulator checks
+    /// them; violations are always reported.
+    pub check_invariants: bool,
+}
+
+/// The result of all checkers, as in `verdict.json`.
+#[derive(Debug, Clone, Serialize)]
+pub struct Analysis {
+    /// The combined verdict of all checkers: the worst one, where invalid is worse than unknown.
+    pub verdict: Verdict,
+    /// The report of each checker.
+    pub reports: Vec<Report>,
+    /// The number of events in the history.
+    pub events: usize,
+    /// The digest of the history, which is equal for equal histories; empty if it was not computed.
+    pub digest: String,
+    /// A note for the user if the last line of the history was cut off; `None` if the history is complete.
+    pub torn: Option<String>,
+    /// For each kind, how many faults were installed, skipped (not injected) and doubtful (may have taken effect).
+    pub fault_counts: BTreeMap<FaultKind, FaultCounts>,
+    /// Every fault of the history, with its result and the evidence.
+    pub faults: Vec<FaultAttempt>,
+    /// The number of operations, the durations and the latencies of the run.
+    pub numbers: Statistics,
+    /// The number of operations by outcome.
+    #[serde(skip)]
+    pub tally: Tally,
+    /// The events that the anomalies refer to, in words and sorted by index.
+    #[serde(rename = "exhibits")]
+    pub anomaly_events: Vec<AnomalyEvent>,
+}
+
+/// An event that an anomaly refers to, as it is printed and written to `verdict.json`.
+#[derive(Debug, Clone, Serialize)]
+pub struct AnomalyEvent {
+    /// The event's index in the history.
+    pub index: usize,
+    /// The event's time, in seconds since the start of the run.
+    pub at: String,
+    /// The event in words.
+    pub event: String,
+}
+
+impl CheckSpec {
+    /// Selects the checkers of a run of `tribunal test`, which follow from its `test.json`.
+    pub fn of(file: &TestFile) -> CheckSpec {
+        let (workload, expect) = (file.workload.clone(), file.expect.clone());
+        let nemesis = if file.nemesis_optional { Vec::new() } else { file.nemesis.clone() };
+        let check_invariants = file.target == "sim" && !file.black_box;
+        CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants }
+    }
+
+    /// Selects the checkers of a history without a `test.json`: those of the workload `register`.
+    pub fn for_plain_history() -> CheckSpec {
+        let workload = "register".to_owned();
+        CheckSpec {
+            workload,
+            expect: None,
+            nemesis: Vec::new(),
+            check_coverage: false,
+            check_invariants: false,
+        }
+    }
+
+    /// Creates the workload, with its checkers set to the consistency model to check.
+    ///
+    /// # Errors
+    /// If there is no such workload, or it does not support the consistency model.
+    pub fn workload(&self) -> Result<Workload, HarnessError> {
+        let made = workloads::lookup(&self.workload)
+            .and_then(|entry| entry.workload(&Settings::default(), self.expect.as_deref(), Rng::new(0)));
+        made.map_err(|why| {
+            HarnessError::new(
+                format!("check the run with the checkers of the workload {:?}", self.workload),
+                why,
+            )
+        })
+    }
+}
+
+impl AnomalyEvent {
+    /// Describes an event in words, for the explanation of an anomaly. `index` is its position in the history.
+    pub fn of(index: usize, entry: &TimedEvent) -> AnomalyEvent {
+        AnomalyEvent { index, at: entry.time.to_string(), event: entry.event.to_string() }
+    }
+}
+
+/// The default memory limit for checking in bytes, not counting the history.
+pub const DEFAULT_MEMORY_LIMIT: usize = 2 << 30;
+
+/// Returns the default of `check --memory-budget`: half of the memory that is available now, but at least
+/// [`DEFAULT_MEMORY_LIMIT`].
+pub fn memory_limit_of_machine() -> usize {
+    let available = linux::cgroup::available_memory().unwrap_or(0);
+    usize::try_from(available / 2).unwrap_or(usize::MAX).max(DEFAULT_MEMORY_LIMIT)
+}
+
+/// Reads the history file at `path` and checks it. A checker that needs more than this `time` or these `bytes` of
+/// memory returns the verdict `unknown`.
+///
+/// # Errors
+/// If the file cannot be read, there is no such workload, or it does not support the consistency model.
+pub fn analyze(
+    path: &Path,
+    spec: &CheckSpec,
+    time: Duration,
+    bytes: usize,
+) -> Result<Analysis, HarnessError> {
+    analyze_with_history(path, spec, time, bytes).map(|(analysis, _)| analysis)
+}
+
+/// Reads the history file at `path`, checks it, and returns the result and the history. A checker that needs more than
+/// this `time` or these `bytes` of memory returns the verdict `unknown`.
+///
+/// # Errors
+/// If the file cannot be read, there is no such workload, or it does not support the consistency model.
+pub fn analyze_with_history(
+    path: &Path,
+    spec: &CheckSpec,
+    time: Duration,
+    bytes: usize,
+) -> Result<(Analysis, History), HarnessError> {
+    let (history, torn) = read(path)?;
+    Ok((Analysis { torn, ..analyze_history(&history, spec, time, bytes)? }, history))
+}
+
+/// Reads the history of a run. Also returns a note if its last line is cut off.
+pub(crate) fn read(path: &Path) -> Result<(History, Option<String>), HarnessError> {
+    let read =
+        read_whole(&HistoryFile::at(path.to_owned()), Some(Format::Jsonl), &Options::default(), usize::MAX)?;
+    let (history, scanned) = read.unwrap_or_default();
+    Ok((history, truncation_note(&scanned, Format::Jsonl)))
+}
+
+/// Checks a history in memory. A checker that needs more than this `time` or these `bytes` of memory returns the
+/// verdict `unknown`.
+///
+/// # Errors
+/// If there is no such workload, or it does not support the consistency model.
+pub fn analyze_history(
+    history: &History,
+    spec: &CheckSpec,
+    time: Duration,
+    bytes: usize,
+) -> Result<Analysis, HarnessError> {
+    Ok(Analysis::new(history, reports(history, &spec.workload()?, spec, &Budget::new(time, bytes))))
+}
+
+/// Runs the checkers of a workload, and the general ones that `spec` selects.
+pub(crate) fn reports(
+    history: &History,
+    workload: &Workload,
+    spec: &CheckSpec,
+    budget: &Budget,
+) -> Vec<Report> {
+    let coverage = Coverage { planned: spec.nemesis.clone(), calls: workload.calls.clone() };
+    let mut checkers: Vec<&dyn Checker> = workload.checkers.iter().map(AsRef::as_ref).collect();
+    let violated = || history.entries().iter().any(|entry| matches!(entry.event, Event::Violated(_)));
+    if spec.check_invariants || violated() {
+        checkers.push(&Invariants);
+    }
+    checkers.push(&UnexpectedExits);
+    if spec.check_coverage {
+        checkers.push(&coverage);
+    }
+    checkers.push(&Availability);
+    check_all(&checkers, history, budget)
+}
+
+impl Analysis {
+    /// Adds the numbers of a history to the reports of its checkers.
+    pub(crate) fn new(history: &History, reports: Vec<Report>) -> Analysis {
+        let mut tally = Tally::default();
+        history.entries().iter().for_each(|entry| tally.count(&entry.event));
+        let faults = fault_results::fault_attempts(history);
+        Analysis {
+            fault_counts: fault_results::counts(&faults),
+            faults,
+            verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
+            anomaly_events: anomaly_events(&reports, history),
+            reports,
+            events: history.len(),
+            digest: history.digest().to_string(),
+            torn: None,
+            numbers: Statistics::of(history, &tally),
+            tally,
+        }
+    }
+}
+
+fn anomaly_events(reports: &[Report], history: &History) -> Vec<AnomalyEvent> {
+    let anomalies = reports.iter().flat_map(|report| &report.anomalies);
+    let mut indexes: Vec<usize> = anomalies.flat_map(|anomaly| anomaly.events.iter().copied()).collect();
+    indexes.sort_unstable();
+    indexes.dedup();
+    let event_line = |index: usize| Some(AnomalyEvent::of(index, history.entries().get(index)?));
+    indexes.into_iter().filter_map(event_line).collect()
+}

@@ -1,0 +1,333 @@
+//! Checks a history in any supported format while reading it, without keeping all of it in memory.
+
+use crate::check::analyze::{Analysis, AnomalyEvent};
+use crate::check::original_names;
+use crate::check::read_ahead;
+use crate::check::read_history::{Cores, OpenedHistory, Timed, open, scan_until, truncation_note};
+use crate::check::statistics::Statistics;
+use crate::check::tally::Tally;
+use crate::store::history_file::HistoryFile;
+use checkers::catalog::{self, ExtraInput, Guess};
+use checkers::{Budget, Checker, CheckerSet, Invariants, UnexpectedExits, Verdict};
+use cluster::HarnessError;
+use history::formats::{Format, Interpreted, Mapping, Options, Reader, Scanned};
+use history::jsonl::{self, ReadError};
+use history::{History, Naming, Sequence, TimedEvent};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How to read and check a history file: its format, the model to check it against, and the limits.
+#[derive(Debug, Clone)]
+pub struct CheckRequest {
+    /// The format of the file; `None` to detect it.
+    pub format: Option<Format>,
+    /// The model to check the history against, such as `register`; `None` to guess it from the operations.
+    pub model: Option<String>,
+    /// The consistency model to check; `None` for the strongest of the model.
+    pub expect: Option<String>,
+    /// Facts that some formats do not record: the initial value of registers, and what nil means.
+    pub options: Options,
+    /// What the user says about the fields and functions of the file.
+    pub mapping: Mapping,
+    /// What some models need besides the history: transaction records or logs of nodes.
+    pub extra_input: ExtraInput,
+    /// The time limit for checking.
+    pub time: Duration,
+    /// The memory limit for checking, in bytes.
+    pub bytes: usize,
+}
+
+/// The result of checking a history file, with what the user should know about how it was read.
+pub struct CheckedFile {
+    /// The verdict and the reports of the checkers.
+    pub analysis: Analysis,
+    /// How the history was read; `None` if logs of nodes were checked instead.
+    pub reader: Option<Reader>,
+    /// The models that the history was checked against, such as `register`.
+    pub models: Vec<String>,
+    /// Whether the models were guessed.
+    pub guessed: bool,
+    /// The number of entries of the file that were skipped, because they belong to the nemesis and not to a client.
+    pub skipped: u64,
+    /// The original names of events, keys, values and processes in the file, to be printed instead of numbers.
+    pub naming: Arc<Naming>,
+    /// Ambiguities in the file and how they were resolved.
+    pub warnings: Vec<String>,
+    /// The original names of the keys and values in the anomalies, by the numbers that stand for them.
+    pub original_names: BTreeMap<String, String>,
+}
+
+impl CheckedFile {
+    /// Returns the name of the history's format; `None` if logs of nodes were checked instead.
+    pub fn format(&self) -> Option<&'static str> {
+        self.reader.as_ref().map(|reader| if reader.is_table { "csv" } else { reader.format.name() })
+    }
+}
+
+/// The number of events that are read to guess the model.
+const GUESS_EVENTS: usize = 2_000;
+
+/// The result of one way to read a file.
+pub enum Attempt {
+    /// The file was checked; the second field says what was guessed to read it.
+    Checked(Box<CheckedFile>, Box<Interpreted>),
+    /// The file was not checked, because it must be read with a mapping.
+    NeedsMapping,
+}
+
+/// Reads the history in `source` with `reader` and checks it. Calls `progress` regularly with the number of events read so far.
+/// If `insist` is set, the file is checked even if it needs a mapping.
+///
+/// # Errors
+/// If it cannot be read or is malformed, or the requested model does not exist or cannot check it.
+pub fn check(
+    source: &HistoryFile,
+    request: &CheckRequest,
+    reader: &Reader,
+    insist: bool,
+    progress: &mut dyn FnMut(usize),
+) -> Result<Attempt, String> {
+    // The checkers must exist before the first event is read, but the model is known only from the operations.
+    // Therefore the beginning is read twice.
+    let mut guess = match &request.model {
+        Some(_) => Guess::default(),
+        None => first_guess(&source.file, reader, request)?,
+    };
+    loop {
+        let (attempt, whole) = read(source, reader, request, &guess, insist, progress)?;
+        match attempt {
+            Some(mut attempt) => {
+                if let (Attempt::Checked(checked, _), Some(_)) = (&mut attempt, &request.model) {
+                    let others = unchecked(&checked.models, &whole.models());
+                    checked.warnings.extend(others);
+                }
+                return Ok(attempt);
+            }
+            // Later operations in the file show that other models apply than the first ones suggested.
+            None => guess = whole,
+        }
+    }
+}
+
+/// Returns a warning if the history also has operations that the chosen model does not cover.
+fn unchecked(models: &[String], present: &[&str]) -> Option<String> {
+    let chosen = models.iter().filter_map(|model| catalog::lookup(model).ok()).map(|entry| entry.name);
+    let chosen: Vec<&str> = chosen.filter(|name| present.contains(name)).collect();
+    let others: Vec<&str> = present.iter().copied().filter(|name| !chosen.contains(name)).collect();
+    (!chosen.is_empty() && !others.is_empty()).then(|| {
+        let others = others.join(", ");
+        format!("not checked, because --model excludes them: operations of the models {others}")
+    })
+}
+
+/// Reads a file once and checks it against the models in `guess`. Also returns a guess from the whole file. If that names
+/// other models, the file is not checked and must be read again.
+fn read(
+    source: &HistoryFile,
+    reader: &Reader,
+    request: &CheckRequest,
+    guess: &Guess,
+    insist: bool,
+    progress: &mut dyn FnMut(usize),
+) -> Result<(Option<Attempt>, Guess), String> {
+    let format = reader.format;
+    let OpenedHistory { lines, source: content, .. } = open(&source.file, Some(format))?;
+    let (models, made) = checkers(format, request, guess)?;
+    let mut checkers: Vec<&dyn Checker> = made.iter().map(AsRef::as_ref).collect();
+    if format == Format::Jsonl {
+        checkers.extend([&Invariants as &dyn Checker, &UnexpectedExits]);
+    }
+    let mut checker_set = CheckerSet::new(&checkers, request.bytes);
+    checker_set.reserve(lines);
+    let (mut sequence, mut whole) = (Sequence::default(), Guess::default());
+    let read = read_ahead::scan(reader, Timed::new(content, request.time), |line, entry| {
+        let index = sequence.len();
+        let admitted = sequence.admit(entry.time, &entry.event);
+        admitted.map_err(|source| ReadError::Malformed { line, source })?;
+        if index.is_multiple_of(1 << 14) {
+            progress(index);
+        }
+        whole.observe(&entry.event);
+        checker_set.observe(index, entry);
+        Ok(())
+    });
+    let mut read = read.map_err(|error| error.to_string())?;
+    progress(sequence.len());
+    if read.needs_mapping && !insist {
+        return Ok((Some(Attempt::NeedsMapping), whole));
+    }
+    if request.model.is_none() && models != guessed_models(&whole) {
+        return Ok((None, whole));
+    }
+    let torn = truncation_note(&read.scanned, format);
+    let Scanned { names, labels: events, skipped, warnings, .. } = std::mem::take(&mut read.scanned);
+    checker_set.set_id_info(names.id_info());
+    let naming = Arc::new(Naming { names, events });
+    let mut shown =
+        NamedEvents { naming: &naming, anomaly_events: Vec::new(), original_names: BTreeMap::new() };
+    let reports = naming.scope(|| {
+        let (mut reports, history) = checker_set.finish(&Budget::new(request.time, request.bytes));
+        // Only the simulator checks invariants; for other histories the absence of violations means nothing.
+        reports.retain(|report| report.checker != Invariants.name() || report.verdict == Verdict::Invalid);
+        let anomalies = reports.iter().flat_map(|report| &report.anomalies);
+        let named: BTreeSet<usize> = anomalies.flat_map(|anomaly| anomaly.events.clone()).collect();
+        match &history {
+            Some(history) => {
+                let entries = named.iter().filter_map(|at| Some((*at, history.entries().get(*at)?)));
+                entries.for_each(|(at, entry)| shown.add(at, entry));
+            }
+            None => read_named_events(&source.file, reader, &named, &mut shown)?,
+        }
+        // Freeing a large history takes long, so a thread does it if one can be started.
+        drop(std::thread::Builder::new().spawn(move || drop(history)));
+        Ok::<_, String>(reports)
+    })?;
+    let NamedEvents { anomaly_events, original_names, .. } = shown;
+    let analysis = Analysis { torn, anomaly_events, ..Analysis::of(reports, sequence.len()) };
+    let (reader, guessed) = (Some(reader.clone()), request.model.is_none());
+    let checked =
+        CheckedFile { analysis, reader, models, guessed, skipped, naming, warnings, original_names };
+    Ok((Some(Attempt::Checked(Box::new(checked), Box::new(read))), whole))
+}
+
+/// Collects the events that anomalies refer to.
+struct NamedEvents<'l> {
+    naming: &'l Naming,
+    anomaly_events: Vec<AnomalyEvent>,
+    original_names: BTreeMap<String, String>,
+}
+
+impl NamedEvents<'_> {
+    fn add(&mut self, index: usize, entry: &TimedEvent) {
+        original_names::collect(&entry.event, &self.naming.names, &mut self.original_names);
+        self.anomaly_events.push(AnomalyEvent::of(index, entry));
+    }
+}
+
+/// Checks the node logs in `request`, without a history, against a model such as `log-pattern`. `name` is the name of
+/// the logs in error messages.
+///
+/// # Errors
+/// If the model has no checker.
+pub fn check_logs(name: &str, model: &str, request: &CheckRequest) -> Result<CheckedFile, HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("check {name}"), why);
+    let checker = checker(model, request.expect.as_deref(), Format::Jsonl, request).map_err(failed)?;
+    let budget = Budget::new(request.time, request.bytes);
+    let reports = checkers::check_all(&[&*checker], &History::new(), &budget);
+    Ok(CheckedFile {
+        analysis: Analysis::of(reports, 0),
+        reader: None,
+        models: vec![model.to_owned()],
+        guessed: false,
+        skipped: 0,
+        naming: Arc::default(),
+        warnings: Vec::new(),
+        original_names: BTreeMap::new(),
+    })
+}
+
+impl Analysis {
+    /// Combines the reports on a history without a run directory.
+    fn of(reports: Vec<checkers::Report>, events: usize) -> Analysis {
+        Analysis {
+            verdict: Verdict::combine(reports.iter().map(|report| report.verdict)),
+            reports,
+            events,
+            digest: String::new(),
+            torn: None,
+            numbers: Statistics::default(),
+            tally: Tally::default(),
+            fault_counts: BTreeMap::new(),
+            faults: Vec::new(),
+            anomaly_events: Vec::new(),
+        }
+    }
+}
+
+/// Guesses the model from the first events; or from all events if no model that applies to the first ones has the
+/// expected level.
+fn first_guess(path: &Path, reader: &Reader, request: &CheckRequest) -> Result<Guess, String> {
+    let first = guess(path, reader, request, GUESS_EVENTS)?;
+    match checkers(reader.format, request, &first) {
+        Ok(_) => Ok(first),
+        Err(_) => guess(path, reader, request, usize::MAX),
+    }
+}
+
+/// Guesses the model from the first events, at most `limit`.
+fn guess(path: &Path, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, String> {
+    let source = Timed::new(open(path, Some(reader.format))?.source, request.time);
+    let (mut guess, mut events) = (Guess::default(), 0);
+    let scanned = scan_until(reader, source, Cores::One, |_, entry| {
+        guess.observe(&entry.event);
+        events += 1;
+        Ok(if events < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    });
+    scanned.map(|_| guess).map_err(|error| error.to_string())
+}
+
+/// The names of models and their checkers.
+type Models = (Vec<String>, Vec<Box<dyn Checker>>);
+
+/// Returns the models of a guess, or `register` if the history contains no calls.
+fn guessed_models(guess: &Guess) -> Vec<&'static str> {
+    let models = guess.models();
+    if models.is_empty() { vec!["register"] } else { models }
+}
+
+/// Returns the chosen model or all guessed ones, with their checkers.
+fn checkers(format: Format, request: &CheckRequest, guess: &Guess) -> Result<Models, String> {
+    let expect = request.expect.as_deref();
+    let models = match &request.model {
+        Some(model) => vec![model.as_str()],
+        None => guessed_models(guess),
+    };
+    let made = |model: &&str, expect| checker(model, expect, format, request);
+    // With several guessed models it is enough if one has the expected level.
+    let has_level = |model: &&str| models.len() == 1 || made(model, expect).is_ok();
+    if let (Some(first), false) = (models.first(), models.iter().any(has_level)) {
+        made(first, expect)?;
+    }
+    let made = models.iter().map(|model| {
+        let expect = expect.filter(|_| has_level(model));
+        Ok(guess.only(model, made(model, expect)?))
+    });
+    let made = made.collect::<Result<_, String>>()?;
+    Ok((models.iter().map(|model| (*model).to_owned()).collect(), made))
+}
+
+fn checker(
+    model: &str,
+    expect: Option<&str>,
+    format: Format,
+    request: &CheckRequest,
+) -> Result<Box<dyn Checker>, String> {
+    catalog::lookup(model)?.checker_with(expect, format.has_time(), request.extra_input.clone())
+}
+
+/// Reads the file again to collect the events that anomalies refer to.
+fn read_named_events(
+    path: &Path,
+    reader: &Reader,
+    named: &BTreeSet<usize>,
+    shown: &mut NamedEvents<'_>,
+) -> Result<(), String> {
+    let Some(last) = named.last() else { return Ok(()) };
+    let OpenedHistory { source, .. } = open(path, Some(reader.format))?;
+    if reader.format == Format::Jsonl {
+        let picked = jsonl::pick(source, named, |index, entry| shown.add(index, &entry));
+        return picked.map_err(|error| error.to_string());
+    }
+    let mut index = 0;
+    let scanned = scan_until(reader, source, Cores::All, |_, entry| {
+        if named.contains(&index) {
+            shown.add(index, &entry);
+        }
+        index += 1;
+        Ok(if index <= *last { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    });
+    scanned.map(|_| ()).map_err(|error| error.to_string())
+}

@@ -1,0 +1,12 @@
+//! From a history, of a run or of another tool, to its verdict and its numbers.
+
+pub mod analyze;
+pub mod check_file;
+pub mod extra_input;
+pub mod fault_results;
+pub mod original_names;
+pub mod read_ahead;
+pub mod read_history;
+pub mod readings;
+pub mod statistics;
+pub mod tally;

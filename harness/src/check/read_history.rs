@@ -1,0 +1,217 @@
+//! Reads histories in any supported format.
+
+use crate::check::read_ahead;
+use crate::store::history_file::HistoryFile;
+use cluster::HarnessError;
+use history::formats::{self, Format, Interpreted, Options, Reader, Scanned};
+use history::jsonl::{ReadError, Torn};
+use history::{History, TimedEvent};
+use std::fs::File;
+use std::io::{self, BufRead, Read};
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// The number of bytes that are read to detect the format.
+const DETECT_BYTES: usize = 8 << 10;
+
+/// A history file that was opened for reading, with its format.
+pub struct OpenedHistory<S> {
+    /// The format, given or detected.
+    pub format: Format,
+    /// Whether the file is CSV or TSV. Its format is `Format::Json` then.
+    pub is_table: bool,
+    /// The estimated number of lines, by which memory is reserved; too small for compressed files.
+    pub lines: usize,
+    /// The content, uncompressed.
+    pub source: S,
+}
+
+/// Opens a history file, which may be compressed. If `format` is `None`, the format is detected.
+///
+/// # Errors
+/// If it cannot be read, or its format is unknown.
+pub fn open(path: &Path, format: Option<Format>) -> Result<OpenedHistory<impl BufRead + Send>, String> {
+    let file = File::open(path).map_err(|error| error.to_string())?;
+    let length = file.metadata().map_or(0, |file| file.len());
+    let mut source = formats::open(file).map_err(|error| error.to_string())?;
+    let mut head = Vec::new();
+    source.by_ref().take(DETECT_BYTES as u64).read_to_end(&mut head).map_err(|error| error.to_string())?;
+    if head.is_empty() {
+        return Err("the file is empty".to_owned());
+    }
+    let format = format.or_else(|| Format::detect(&head));
+    let is_table = format.is_none() && formats::is_table(&head);
+    let format = format.or(is_table.then_some(Format::Json)).ok_or_else(|| Format::unknown(&head))?;
+    let among_first = head.iter().filter(|byte| **byte == b'\n').count();
+    let lines = usize::try_from(length).unwrap_or(usize::MAX) / head.len() * among_first;
+    Ok(OpenedHistory { format, is_table, lines, source: io::Cursor::new(head).chain(source) })
+}
+
+/// The end of the error message for a file that was not read in time.
+pub const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise that";
+
+/// The number of bytes that are read whatever the time limit is, so that a small file always gets to its checkers.
+const FREE_BYTES: usize = 16 << 20;
+
+/// A source that fails after a time, because a small compressed file can expand without bounds.
+pub struct Timed<S> {
+    source: S,
+    deadline: Option<Instant>,
+    /// The number of bytes until the next look at the clock.
+    left: usize,
+}
+
+impl<S> Timed<S> {
+    /// Allows `source` to be read for `time` from now on.
+    pub fn new(source: S, time: Duration) -> Timed<S> {
+        Timed { source, deadline: Instant::now().checked_add(time), left: FREE_BYTES }
+    }
+
+    fn check(&mut self) -> io::Result<()> {
+        if self.left == 0 {
+            if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, OUT_OF_TIME));
+            }
+            self.left = 1 << 20;
+        }
+        Ok(())
+    }
+}
+
+impl<S: Read> Read for Timed<S> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        self.check()?;
+        self.source.read(into).inspect(|count| self.left = self.left.saturating_sub(*count))
+    }
+}
+
+impl<S: BufRead> BufRead for Timed<S> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        self.check()?;
+        self.source.fill_buf()
+    }
+
+    fn consume(&mut self, count: usize) {
+        self.left = self.left.saturating_sub(count);
+        self.source.consume(count);
+    }
+}
+
+/// Calls `visit` with each event of a history and its line number, until it returns [`ControlFlow::Break`]. The result is
+/// `None` then, otherwise what the file contains besides events.
+/// `cores` says whether to use one core, which is better for a few events, or all.
+///
+/// # Errors
+/// If the file cannot be read or is malformed; or the error of `visit`, which ends reading.
+pub fn scan_until(
+    reader: &Reader,
+    source: impl BufRead + Send,
+    cores: Cores,
+    mut visit: impl FnMut(usize, TimedEvent) -> Result<ControlFlow<()>, ReadError>,
+) -> Result<Option<Interpreted>, ReadError> {
+    let mut ended = false;
+    let visit = |line, entry| match visit(line, entry)? {
+        ControlFlow::Continue(()) => Ok(()),
+        ControlFlow::Break(()) => {
+            ended = true;
+            // Only an error ends the reading; it is discarded below.
+            Err(ReadError::Garbled { line, why: String::new() })
+        }
+    };
+    let scanned = match cores {
+        Cores::One => reader.scan(source, visit),
+        Cores::All => reader.scan_parallel(source, visit),
+    };
+    if ended { Ok(None) } else { scanned.map(Some) }
+}
+
+/// The number of cores that parse a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cores {
+    /// The calling thread reads only what it needs.
+    One,
+    /// Other threads read ahead.
+    All,
+}
+
+/// Refuses `--initial` and `--nil-is-unknown` for formats that define the initial value of registers and the meaning of nil.
+///
+/// # Errors
+/// If `options` has one of them and the format defines it.
+pub fn check_options(format: Format, options: &Options) -> Result<(), String> {
+    let open = matches!(format, Format::Edn | Format::Json | Format::Log);
+    if open || (options.initial.is_none() && !options.nil_is_unknown) {
+        return Ok(());
+    }
+    let why = "the format defines that registers start empty, and what nil means";
+    Err(format!("--initial and --nil-is-unknown apply only to edn, json and log, not to {format}: {why}"))
+}
+
+/// Reads a whole history into memory. Returns it with what the file contains besides events, such as original names;
+/// `None` if it needs more than `bytes`.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read_whole(
+    source: &HistoryFile,
+    format: Option<Format>,
+    options: &Options,
+    bytes: usize,
+) -> Result<Option<(History, Scanned)>, HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
+    let format = open(&source.file, format).map_err(failed)?.format;
+    check_options(format, options).map_err(failed)?;
+    read_with(source, &Reader::new(format, *options), Duration::MAX, bytes)
+}
+
+/// Reads a whole history into memory like [`read_whole`], with this reader and in at most this time.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read_with(
+    source: &HistoryFile,
+    reader: &Reader,
+    time: Duration,
+    bytes: usize,
+) -> Result<Option<(History, Scanned)>, HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
+    let content = Timed::new(open(&source.file, Some(reader.format)).map_err(failed)?.source, time);
+    let (mut history, mut left) = (History::new(), Some(bytes));
+    let scanned = read_ahead::scan(reader, content, |line, entry| {
+        left = left.and_then(|left| left.checked_sub(checkers::weight(&entry.event)));
+        if left.is_none() {
+            // Only an error ends reading; it is discarded below.
+            return Err(ReadError::Garbled { line, why: String::new() });
+        }
+        let pushed = history.push(entry.time, entry.event);
+        pushed.map_err(|source| ReadError::Malformed { line, source })
+    });
+    if left.is_none() {
+        return Ok(None);
+    }
+    let scanned = scanned.map_err(|error| failed(error.to_string()))?.scanned;
+    history.set_id_info(scanned.names.id_info());
+    Ok(Some((history, scanned)))
+}
+
+/// Returns a note for the user if the last line of a history was cut off, for example because the run was killed.
+pub fn truncation_note(scanned: &Scanned, format: Format) -> Option<String> {
+    let torn = scanned.torn?;
+    if format == Format::Log {
+        let line = torn.line;
+        return Some(format!(
+            "line {line} has no newline and may have been cut off, so it was left out; add a newline if it is whole"
+        ));
+    }
+    let Torn { line, bytes } = torn;
+    Some(match (format, bytes) {
+        (_, 0) => {
+            format!("the file ends on line {line} without its closing bracket; everything in it was checked")
+        }
+        (Format::Edn | Format::Json, _) => format!(
+            "the record that begins on line {line} was cut off after {bytes} bytes; everything before it was checked"
+        ),
+        _ => format!("line {line} was cut off after {bytes} bytes; everything before it was checked"),
+    })
+}

@@ -1,0 +1,196 @@
+//! Chooses how to read a history file, and keeps guesses about it from deciding the verdict.
+//!
+//! A file is first streamed with the meaning that it has in Jepsen. If that fails or leaves doubts, it is read as a whole with a
+//! guessed mapping. If another reading is possible and gives another verdict, the verdict is unknown.
+
+use crate::check::check_file::{self, Attempt, CheckRequest, CheckedFile};
+use crate::check::read_history::{OUT_OF_TIME, check_options, open};
+use crate::store::history_file::HistoryFile;
+use checkers::{Verdict, catalog};
+use cluster::HarnessError;
+use history::formats::{Interpreted, Reader, Suspicion};
+
+/// Words in the names of anomalies that a write before the beginning of an excerpt can explain.
+const UNWRITTEN: [&str; 6] = ["phantom", "garbage", "unexpected", "future", "out of bounds", "never"];
+
+/// Returns the reader that a request describes for a file.
+///
+/// # Errors
+/// If the file cannot be opened, the model is unknown, or an option does not apply to the format.
+pub fn reader(source: &HistoryFile, request: &CheckRequest) -> Result<Reader, String> {
+    let opened = open(&source.file, request.format)?;
+    check_options(opened.format, &request.options)?;
+    let mut reader = Reader::new(opened.format, request.options);
+    if !request.mapping.is_empty() && !reader.has_records() {
+        return Err(format!("--map applies only to edn, json, csv and log, not to {}", opened.format));
+    }
+    reader.is_table = opened.is_table;
+    reader.mapping = (opened.is_table || !request.mapping.is_empty()).then(|| request.mapping.clone());
+    reader.model =
+        request.model.as_deref().map(catalog::lookup).transpose()?.map(|model| model.name.to_owned());
+    reader.max_bytes = request.bytes / 2;
+    Ok(reader)
+}
+
+/// Reads the history in `source` and checks it. Calls `progress` regularly with the number of events read so far.
+///
+/// # Errors
+/// If it cannot be read or is malformed, or the requested model does not exist or cannot check it.
+pub fn check(
+    source: &HistoryFile,
+    request: &CheckRequest,
+    progress: &mut dyn FnMut(usize),
+) -> Result<CheckedFile, HarnessError> {
+    let checked =
+        reader(source, request).and_then(|reader| Readings { source, request, progress }.check(reader));
+    checked.map_err(|why| HarnessError::new(format!("check {}", source.name), why))
+}
+
+struct Readings<'r> {
+    source: &'r HistoryFile,
+    request: &'r CheckRequest,
+    progress: &'r mut dyn FnMut(usize),
+}
+
+impl Readings<'_> {
+    fn check(&mut self, reader: Reader) -> Result<CheckedFile, String> {
+        let (mut checked, read) = self.first(reader)?;
+        let Some(reader) = checked.reader.clone() else { return Ok(checked) };
+        let is_guessed = self.request.model.is_none() && self.request.expect.is_none();
+        let mut request = self.request.clone();
+        if is_guessed
+            && read.has_final_reads
+            && checked.models == ["counter"]
+            && checked.analysis.verdict == Verdict::Invalid
+        {
+            request.expect = Some("eventual".to_owned());
+            checked = self.with(&request, &reader)?.0;
+            let why = "guessed: --expect eventual, because reads are marked as final, as in Maelstrom; with --expect all, \
+                       which also checks the other reads, the history is invalid";
+            checked.warnings.push(why.to_owned());
+        }
+        let verdict = checked.analysis.verdict;
+        if let Some(other) = read.other.filter(|other| other.is_as_likely || verdict == Verdict::Invalid) {
+            let mut reader = reader.clone();
+            reader.mapping.get_or_insert_default().add(other.entry)?;
+            let second = self.with(&request, &reader).map_or(verdict, |(second, _)| second.analysis.verdict);
+            if second != verdict && verdict != Verdict::Unknown {
+                let (chosen, entry) = (other.chosen, other.entry);
+                withhold(
+                    &mut checked,
+                    format!(
+                        "the history is {verdict} with --map {chosen}, but {second} with --map {entry}: choose one"
+                    ),
+                );
+            }
+        }
+        if checked.analysis.verdict == Verdict::Invalid {
+            let is_explained =
+                read.is_excerpt && has(&checked, &UNWRITTEN) && !has(&checked, &["stale", "lost element"]);
+            if let Some(why) = self.confirm(&read.suspicions, &request, reader) {
+                withhold(&mut checked, why);
+            } else if !read.guesses.is_empty() {
+                withhold(
+                    &mut checked,
+                    "the anomalies may come from how the file was read: settle that as described above"
+                        .to_owned(),
+                );
+            } else if is_explained {
+                withhold(
+                    &mut checked,
+                    "operations before the excerpt may explain the anomalies: check the whole history"
+                        .to_owned(),
+                );
+            }
+        }
+        Ok(checked)
+    }
+
+    /// Checks an invalid history with each suspected mapping. Returns what to say about the first one that leaves no anomaly.
+    fn confirm(
+        &mut self,
+        suspicions: &[Suspicion],
+        request: &CheckRequest,
+        mut reader: Reader,
+    ) -> Option<String> {
+        suspicions.iter().find_map(|Suspicion { mapping, option, denial, .. }| {
+            reader.mapping = Some(mapping.clone());
+            let verdict = self.with(request, &reader).ok()?.0.analysis.verdict;
+            (verdict != Verdict::Invalid).then(|| {
+                format!("the history is invalid with {denial}, but {verdict} with {option}: choose one")
+            })
+        })
+    }
+
+    /// Checks the file as a stream if that leaves no doubts, or else with a mapping.
+    fn first(&mut self, reader: Reader) -> Result<(CheckedFile, Interpreted), String> {
+        if reader.mapping.is_some() || !reader.has_records() {
+            return self.with(self.request, &reader);
+        }
+        let error = match check_file::check(self.source, self.request, &reader, false, self.progress) {
+            Ok(Attempt::Checked(checked, read)) => return Ok(self.with_all_fields(*checked, *read, reader)),
+            Ok(Attempt::NeedsMapping) => None,
+            Err(why) if why.contains(OUT_OF_TIME) => return Err(why),
+            Err(why) => Some(why),
+        };
+        let mut whole = reader.clone();
+        whole.mapping = Some(self.request.mapping.clone());
+        match (self.with(self.request, &whole), error) {
+            (Err(why), Some(error)) if why.contains("--memory-budget") => Err(error),
+            (Err(why), None) if why.contains("--memory-budget") => {
+                let (mut checked, read) = self.with(self.request, &reader)?;
+                withhold(
+                    &mut checked,
+                    "to settle this, the file must fit into memory: raise --memory-budget".to_owned(),
+                );
+                Ok((checked, read))
+            }
+            (result, _) => result,
+        }
+    }
+
+    /// Adds the guesses that the unread fields and the unwritten values of an invalid history allow.
+    fn with_all_fields(
+        &self,
+        mut checked: CheckedFile,
+        mut read: Interpreted,
+        mut reader: Reader,
+    ) -> (CheckedFile, Interpreted) {
+        if (read.has_unread_fields || has(&checked, &["phantom", "unexpected"]))
+            && checked.analysis.verdict == Verdict::Invalid
+        {
+            reader.mapping = Some(self.request.mapping.clone());
+            let opened = open(&self.source.file, Some(reader.format)).ok();
+            let whole = opened.and_then(|opened| reader.scan(opened.source, |_, _| Ok(())).ok());
+            let whole = whole.unwrap_or_default();
+            read.guesses = whole.guesses.into_iter().filter(|_| read.has_unread_fields).collect();
+            read.suspicions = whole.suspicions;
+            checked.warnings.extend(read.guesses.clone());
+        }
+        (checked, read)
+    }
+
+    fn with(
+        &mut self,
+        request: &CheckRequest,
+        reader: &Reader,
+    ) -> Result<(CheckedFile, Interpreted), String> {
+        match check_file::check(self.source, request, reader, true, self.progress)? {
+            Attempt::Checked(checked, read) => Ok((*checked, *read)),
+            Attempt::NeedsMapping => Err("the file needs --map".to_owned()),
+        }
+    }
+}
+
+/// Whether the name of some anomaly has one of these words.
+fn has(checked: &CheckedFile, words: &[&str]) -> bool {
+    let mut anomalies = checked.analysis.reports.iter().flat_map(|report| &report.anomalies);
+    anomalies.any(|anomaly| words.iter().any(|word| anomaly.name.contains(word)))
+}
+
+/// Makes the verdict unknown, for this reason. The anomalies are still shown.
+fn withhold(checked: &mut CheckedFile, why: String) {
+    checked.analysis.verdict = Verdict::Unknown;
+    checked.analysis.reports.iter_mut().for_each(|report| report.verdict = Verdict::Unknown);
+    checked.warnings.push(why);
+}

@@ -1,0 +1,242 @@
+//! The command lines of subcommands that repeat, combine, list and show runs.
+
+use crate::cli::args::stop_time::StopTime;
+use crate::cli::args::{STORE, store};
+use checkers::Verdict;
+use clap::{Arg, ArgAction, ArgMatches};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Arguments of `tribunal compare`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_help = "Examples:
+  tribunal compare raft multipaxos zab
+  tribunal compare etcd redis --runs 5 -- --on netns --workload register --time-limit 60s
+  tribunal compare etcd --baseline before.json
+
+Exit code 1 means that a value is worse than all of the baseline.")]
+pub struct CompareArgs {
+    /// Systems to compare
+    #[arg(required = true, value_name = "SYSTEM")]
+    pub systems: Vec<String>,
+    /// Number of runs of each system, with consecutive seeds
+    #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    pub runs: u32,
+    /// Report values that are worse than in this copy of the compare.json of an earlier comparison
+    #[arg(long, value_name = "FILE")]
+    pub baseline: Option<PathBuf>,
+    /// Directory for the result, and for runs with an anomaly
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+    /// Options of `tribunal test` for every run [default: in the simulator if possible, with those faults of partition, kill,
+    /// pause and packets that all systems tolerate]
+    #[arg(last = true, value_name = "OPTIONS")]
+    pub options: Vec<String>,
+}
+
+/// Arguments of `tribunal replay`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_help = "Examples:
+  tribunal replay store/latest
+  tribunal replay store/latest --times 20
+      how often a run on real processes fails again
+  tribunal replay store/latest --until 12.3s --shell
+      a shell in the virtual machine of the run, 12.3 seconds after its start
+  tribunal replay store/latest --until 12s --branches 100
+      what else could have happened after 12 seconds
+  tribunal replay store/latest --until anomaly-2s --branches 100
+      how often the anomaly occurs again from two seconds before it
+  tribunal replay bug.tribunal
+      a file that `tribunal shrink` wrote, on any machine
+
+The exit code is that of the worst run. Runs that Ctrl-C or SIGTERM prevented count as unknown.")]
+#[command(arg = trust())]
+pub struct ReplayArgs {
+    /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
+    #[arg(value_name = "RUN")]
+    pub run: PathBuf,
+    /// Number of runs; only the count of anomalies is printed if there are several
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub times: u32,
+    /// Repeat a run of --on vm even if QEMU, the kernel or a program has changed, so that its history will differ
+    #[arg(long)]
+    pub inexact: bool,
+    /// Stop a run of --on vm or sim for --shell (vm only) or --branches: at a time such as 12.3s, or just before an event such
+    /// as anomaly, new-leader:2 (the second one) or fault:3-1s (a second before the third fault)
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<StopTime>,
+    /// Continue N times from there with other seeds, and keep the runs with anomalies (see docs/guides/replay.md)
+    #[arg(long, requires = "until", conflicts_with_all = ["times", "shell"], value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub branches: Option<u32>,
+    /// Open a shell in the machine that --until stopped: with its files, processes and sockets (see docs/guides/vm.md)
+    #[arg(long, requires = "until", conflicts_with = "times")]
+    pub shell: bool,
+    /// Directory for run directories
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+}
+
+/// Arguments of `tribunal shrink`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(
+    after_help = "Leaves out faults, operations, nodes, clients and time until nothing can be left out. The result is a run of its
+own, with a file bug.tribunal that `tribunal replay` accepts on any machine.
+
+Exit codes: 1 if a smaller run was found or the run was minimal, 2 if the anomaly did not occur again."
+)]
+#[command(arg = trust())]
+pub struct ShrinkArgs {
+    /// Run directory, or a file bug.tribunal that `tribunal shrink` wrote
+    #[arg(value_name = "RUN")]
+    pub run: PathBuf,
+    /// Time limit; after it the smallest run so far is the result [default: 5m; 15m for runs in virtual machines]
+    #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
+    pub time_budget: Option<Duration>,
+    /// Number of times that a smaller run is tried before it counts as free of the anomaly [default: 3; in
+    /// virtual machines 1; in the simulator 1 to 75, more for smaller runs]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub tries: Option<u32>,
+    /// Directory for run directories
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+}
+
+/// Arguments of `tribunal sweep`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_help = "Examples:
+  tribunal sweep raft --seeds 1000
+  tribunal sweep raft multipaxos --seeds 1-200 --workload register,append -- --swarm --time-limit 60s
+  tribunal sweep --bug all --max-anomalies 5 -- --black-box
+      how many seeds it takes until clients notice each known bug
+  tribunal sweep --suite suite.toml --shard auto
+      one of several machines; `tribunal merge` combines their results
+  tribunal sweep --resume store/sweep-20260314T092653
+
+Runs with an anomaly are grouped and, in the simulator, shrunk. The exit code is that of the worst run; a sweep
+that Ctrl-C or SIGTERM ended early counts as unknown.")]
+#[command(arg = trust().help("With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names, without a question"))]
+pub struct SweepArgs {
+    /// Systems under test [default: with --bug, a protocol that can have the bug]
+    #[arg(required_unless_present_any = ["suite", "resume", "bug"], value_name = "SYSTEM")]
+    pub systems: Vec<String>,
+    /// Seeds: a number of them, or a range such as 1001-2000
+    #[arg(long, default_value = "100", value_name = "SEEDS")]
+    pub seeds: String,
+    /// Workloads [default: that of each system]
+    #[arg(long, short, value_name = "NAMES", value_delimiter = ',')]
+    pub workload: Vec<String>,
+    /// Known bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was found
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub bug: Vec<String>,
+    /// Read the combinations from this file (see docs/guides/sweeps.md)
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug", "options"])]
+    pub suite: Option<PathBuf>,
+    /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables of GitLab,
+    /// CircleCI, Buildkite or Slurm. Kubernetes does not provide the number of parts: write auto/5
+    #[arg(long, value_name = "PART")]
+    pub shard: Option<String>,
+    /// Number of tests at the same time [default: one per processor with --on sim or vm, else 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub jobs: Option<u16>,
+    /// Start no test after this time; tests in progress are completed
+    #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
+    pub time_budget: Option<Duration>,
+    /// Start no test after the first anomaly
+    #[arg(long)]
+    pub fail_fast: bool,
+    /// Start no test of a system, workload and bug after this number of its runs had an anomaly
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_anomalies: Option<u32>,
+    /// Do not search for the smallest run of each anomaly
+    #[arg(long)]
+    pub no_shrink: bool,
+    /// Continue the sweep in this directory, and repeat its tests that ended with an error instead of a verdict
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["systems", "seeds", "suite", "shard", "workload", "bug", "max_anomalies", "options"])]
+    pub resume: Option<PathBuf>,
+    /// Directory for the sweep
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+    /// Options of `tribunal test` for every run [default: --on sim for systems that can be simulated]
+    #[arg(last = true, value_name = "OPTIONS")]
+    pub options: Vec<String>,
+}
+
+/// Arguments of `tribunal merge`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct MergeArgs {
+    /// Directories that `tribunal sweep --shard` created, one for each part
+    #[arg(required = true, value_name = "DIR")]
+    pub sweeps: Vec<PathBuf>,
+}
+
+/// Arguments of `tribunal serve`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct ServeArgs {
+    /// Address and port. With another address than 127.0.0.1, all machines in the network can read all runs
+    #[arg(long, default_value = "127.0.0.1:8474", value_name = "ADDRESS")]
+    pub listen: std::net::SocketAddr,
+    /// Allow runs to be deleted on the web pages
+    #[arg(long)]
+    pub allow_delete: bool,
+    /// Directory of all runs
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+}
+
+/// Arguments of `tribunal runs`.
+#[derive(Debug, Clone, clap::Args)]
+#[command(after_help = "Examples:
+  tribunal runs --verdict invalid
+  tribunal runs --older-than 30d --delete
+  tribunal runs store/sweep-* --older-than 30d --delete
+      runs that sweeps have kept; the results of the sweeps remain")]
+pub struct RunsArgs {
+    /// Sweeps whose runs to list or delete, such as store/sweep-20260314T092653.589 [default: all runs outside of sweeps]
+    #[arg(value_name = "DIR")]
+    pub sweeps: Vec<PathBuf>,
+    /// Only runs with this verdict: valid, invalid or unknown
+    #[arg(long, value_parser = verdict)]
+    pub verdict: Option<Verdict>,
+    /// Only runs of this system
+    #[arg(long)]
+    pub system: Option<String>,
+    /// Only runs that ended longer ago than this, such as 7d or 12h
+    #[arg(long, value_name = "AGE", value_parser = age)]
+    pub older_than: Option<Duration>,
+    /// Delete the selected runs instead of listing them
+    #[arg(long)]
+    pub delete: bool,
+    /// Directory of all runs
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+}
+
+fn verdict(text: &str) -> Result<Verdict, String> {
+    let all = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown];
+    all.into_iter()
+        .find(|verdict| verdict.to_string() == text)
+        .ok_or_else(|| "use valid, invalid or unknown".to_owned())
+}
+
+/// Parses a duration, also in days.
+fn age(text: &str) -> Result<Duration, String> {
+    match text.strip_suffix('d').map(str::parse::<u32>) {
+        Some(Ok(days)) => Ok(Duration::from_secs(u64::from(days) * 24 * 3600)),
+        _ => nemesis::duration(text),
+    }
+}
+
+/// The name of the option that gives the consent beforehand.
+const TRUST: &str = "trust";
+
+/// Returns the option `--trust`. It is no field of the commands' arguments, because those are public and exhaustive.
+fn trust() -> Arg {
+    Arg::new(TRUST).long(TRUST).action(ArgAction::SetTrue).help(
+        "Use the definition, programs, images and hosts that a downloaded or copied run names, without a question",
+    )
+}
+
+/// Returns whether the subcommand of this command line has `--trust`.
+pub fn is_trusted(matches: &ArgMatches) -> bool {
+    matches.subcommand().is_some_and(|(_, options)| matches!(options.try_get_one(TRUST), Ok(Some(&true))))
+}

@@ -1,0 +1,172 @@
+//! Rewrites a command line as people type it into the one that clap and the sweeps understand: names in any case, numbers such as
+//! `50.0` ([`history::typed`]), and Jepsen's habits. What an option accepts follows from its definition.
+
+use crate::cli::args::Args;
+use clap::{Arg, Command, CommandFactory};
+use history::typed;
+use std::any::TypeId;
+use std::ffi::OsString;
+
+/// The options whose values are names or lists of names, besides those that list their possible values.
+const NAMES: [&str; 7] = ["bug", "concurrency", "expect", "format", "key_dist", "nemesis", "verdict"];
+
+/// Returns the command line, which begins with the program's name, in normal form. What is not understood stays as it is, for
+/// clap to refuse.
+pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut words: Vec<OsString> = words.into_iter().collect();
+    let program = Args::command();
+    let command = words.get(1).and_then(|name| program.find_subcommand(name));
+    let Some(command) = command.filter(|command| !command.is_hide_set()) else { return words };
+    let last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
+    let own = words.split_off(2);
+    words.extend(options(command, own));
+    let has_test_options = command.get_arguments().any(Arg::is_last_set);
+    words.extend(match program.find_subcommand("test") {
+        Some(test) if has_test_options => options(test, last),
+        _ => last,
+    });
+    words
+}
+
+/// Returns arguments of `tribunal test` in normal form.
+pub fn of_test(words: &[String]) -> Vec<String> {
+    let line = ["tribunal", "test"].into_iter().chain(words.iter().map(String::as_str)).map(OsString::from);
+    normalized(line).iter().skip(2).map(|word| word.to_string_lossy().into_owned()).collect()
+}
+
+fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
+    let mut normal: Vec<OsString> = Vec::new();
+    // Where the value of `--nemesis` is in `normal`.
+    let mut nemesis: Option<usize> = None;
+    let mut words = words.into_iter().peekable();
+    while let Some(word) = words.next() {
+        let Some((arg, attached)) = word.to_str().and_then(|word| option(command, word)) else {
+            let positional =
+                command.get_positionals().next().zip(word.to_str().filter(|word| !word.starts_with('-')));
+            normal.push(positional.map_or(word.clone(), |(arg, text)| value(arg, text).into()));
+            continue;
+        };
+        let flag = format!("--{}", arg.get_long().unwrap_or_default());
+        let is_value =
+            |next: &OsString| !next.as_encoded_bytes().starts_with(b"--") && !arg.is_require_equals_set();
+        let Some(given) = attached.map(OsString::from).or_else(|| words.next_if(is_value)) else {
+            normal.push(word);
+            continue;
+        };
+        let given = given.to_str().map_or(given.clone(), |text| value(arg, text).into());
+        match nemesis.filter(|_| arg.get_id() == "nemesis") {
+            Some(at) => [",".into(), given].iter().for_each(|part: &OsString| normal[at].push(part)),
+            None if attached.is_some() => {
+                normal.push([OsString::from(flag + "="), given].into_iter().collect())
+            }
+            None => normal.extend([flag.into(), given]),
+        }
+        if arg.get_id() == "nemesis" {
+            nemesis.get_or_insert(normal.len() - 1);
+        }
+    }
+    normal
+}
+
+/// Returns the option that a word names, if it takes a value; and that value, if it is part of the word.
+fn option<'c, 'w>(command: &'c Command, word: &'w str) -> Option<(&'c Arg, Option<&'w str>)> {
+    let (flag, attached) = word.split_once('=').map_or((word, None), |(flag, value)| (flag, Some(value)));
+    let is_named = |arg: &&Arg| match flag.strip_prefix("--") {
+        Some(long) => {
+            let mut names = arg.get_long().into_iter().chain(arg.get_all_aliases().unwrap_or_default());
+            names.any(|name| name == typed::name(long))
+        }
+        None => arg.get_short().is_some_and(|short| flag == format!("-{short}")),
+    };
+    let arg = command.get_arguments().find(is_named).filter(|arg| arg.get_action().takes_values())?;
+    Some((arg, attached))
+}
+
+/// Returns the value of an argument in normal form.
+fn value(arg: &Arg, text: &str) -> String {
+    let integers = [
+        TypeId::of::<u16>(),
+        TypeId::of::<u32>(),
+        TypeId::of::<u64>(),
+        TypeId::of::<i64>(),
+        TypeId::of::<f64>(),
+    ];
+    let known = |name: &str| workloads::lookup(name).map_or(name, |workload| workload.name).to_owned();
+    match arg.get_id().as_str() {
+        // Anything else is a file.
+        "system" | "systems" => {
+            systems::names().find(|name| *name == typed::name(text)).unwrap_or(text).to_owned()
+        }
+        "workload" => text.split(',').map(known).collect::<Vec<_>>().join(","),
+        "concurrency" | "seeds" if typed::whole_number(text).is_some() => number(text),
+        id if NAMES.contains(&id) || !arg.get_possible_values().is_empty() => names(text),
+        _ if integers.iter().any(|integer| arg.get_value_parser().type_id() == *integer) => number(text),
+        _ => text.to_owned(),
+    }
+}
+
+fn number(text: &str) -> String {
+    typed::whole_number(text).map_or_else(|| text.to_owned(), |number| number.to_string())
+}
+
+/// Returns a name in normal form, or each name in a list such as `Kill:Primaries, pause@new_leader`.
+fn names(text: &str) -> String {
+    const SEPARATORS: [char; 5] = [',', ':', '@', '+', '='];
+    let piece = |piece: &str| {
+        let name = piece.trim_end_matches(SEPARATORS);
+        typed::name(name) + &piece[name.len()..]
+    };
+    text.trim_start_matches(':').split_inclusive(SEPARATORS).map(piece).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn normal(line: &str) -> String {
+        let words = normalized(["tribunal"].into_iter().chain(line.split(' ')).map(OsString::from));
+        words[1..].iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn names_numbers_and_habits_of_jepsen_are_understood() {
+        for (typed, exact) in [
+            (
+                "test Raft --on SIM -w lin-kv --expect :Linearizable",
+                "test raft --on sim --workload register --expect linearizable",
+            ),
+            (
+                "test raft --nemesis Kill:Primaries -q --nemesis=pause@NEW_LEADER",
+                "test raft --nemesis kill:primaries,pause@new-leader -q",
+            ),
+            (
+                "test raft --nemesis=kill --nodes 3.0 --nemesis clock",
+                "test raft --nemesis=kill,clock --nodes 3",
+            ),
+            (
+                "test --time_limit 5s --node-count=1e1 ETCD --concurrency 2N",
+                "test --time-limit 5s --nodes=10 etcd --concurrency 2n",
+            ),
+            (
+                "sweep Zab --seeds 1_000 -w List_Append,wr -- --on Sim",
+                "sweep zab --seeds 1000 --workload append,rw -- --on sim",
+            ),
+            ("check --format EDN A_B.edn --initial -1.0", "check --format edn A_B.edn --initial -1"),
+            ("list Systems", "list systems"),
+        ] {
+            assert_eq!(normal(typed), exact);
+        }
+    }
+
+    #[test]
+    fn files_settings_and_mistakes_stay_as_they_are() {
+        for line in [
+            "test ./Raft --store Raft --set Mode=A_B --plan My_Plan.json --fail-fast --rate 0.5",
+            "test Rafd --nodes 1.000 --keys 2.5 --workload Nothing --seed",
+            "check -- Raft --format EDN",
+            "node --protocol Raft",
+        ] {
+            assert_eq!(normal(line), line);
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! `tribunal bench clients`: measures how many operations a second clients, workers and the recording can execute.
+//!
+//! Each row is a complete run of `tribunal test` with one node that answers at once (`stub.rs`), so that hardly any of
+//! the time is the system's. The clients have real connections to it, and the history is checked as in every run.
+
+mod stub;
+
+use super::{BenchResult, Scratch, measure_each, usage};
+use crate::check::statistics::main_phase;
+use crate::cli::args::BenchArgs;
+use crate::cli::exit::Exit;
+use crate::cli::terminal;
+use cluster::HarnessError;
+use history::{History, Op, jsonl};
+use serde::Serialize;
+use std::fs::{self, File};
+use std::io::BufReader;
+use std::process::{Command, Stdio};
+pub use stub::serve;
+
+/// The number of runs for each row. The fastest counts, because other programs can only slow a run down.
+const RUNS: u32 = 3;
+/// The duration of each run.
+const TIME_LIMIT: &str = "6s";
+
+/// The system under test: one node, which is this program. The section `[client]` is added for each row.
+const DEFINITION: &str = r#"
+name = "stub"
+nodes = 1
+
+[settings]
+program = ""
+
+[[process]]
+name = "stub"
+start = ["{{ settings.program }}", "bench", "clients", "--answer", "{{ ip }}:{{ port.client }}"]
+ports = { client = 7000 }
+
+[guarantees]
+register = "linearizable"
+"#;
+
+/// The client program of the row with Python.
+const PYTHON_CLIENT: &str = include_str!("client.py");
+
+/// One kind of client.
+struct ClientKind {
+    name: &'static str,
+    /// The section `[client]` of the definition.
+    client: &'static str,
+    /// The number of concurrent clients.
+    clients: u32,
+    /// The operations a second that it should reach.
+    goal: f64,
+}
+
+const ROWS: [ClientKind; 2] = [
+    ClientKind { name: "driver redis", client: r#"driver = "redis""#, clients: 20, goal: 50_000.0 },
+    ClientKind {
+        name: "Python programs",
+        client: r#"command = ["python3", "client.py", "{{ ip }}", "{{ port.client }}"]"#,
+        clients: 12,
+        goal: 20_000.0,
+    },
+];
+
+/// What clients achieved in the second half of the main phase, when all of them had started.
+#[derive(Debug, Serialize)]
+struct ClientMeasurement {
+    operations_per_second: f64,
+    /// The median and 99th percentile latency, in milliseconds.
+    latency_ms: [f64; 2],
+}
+
+/// Measures how many operations per second each kind of client executes, and prints the table. Returns `Exit::Valid`
+/// even if a goal is missed.
+pub fn bench(args: &BenchArgs) -> BenchResult {
+    let wanted =
+        |row: &&ClientKind| args.filter.as_ref().is_none_or(|filter| row.name.contains(filter.as_str()));
+    let rows: Vec<&ClientKind> = ROWS.iter().filter(wanted).collect();
+    if rows.is_empty() {
+        return Err(usage(format!("no client has {:?} in its name", args.filter.as_deref().unwrap_or(""))));
+    }
+    if !args.json {
+        terminal::print(HEAD);
+    }
+    let scratch = Scratch::new().map_err(|error| (error, Exit::Harness))?;
+    let runs = if args.quick { 1 } else { RUNS };
+    Ok(measure_each(
+        &rows,
+        |row| row.name,
+        |row| {
+            let mut fastest = measure(row, &scratch)?;
+            for _ in 1..runs {
+                let other = measure(row, &scratch)?;
+                if other.operations_per_second > fastest.operations_per_second {
+                    fastest = other;
+                }
+            }
+            let line = if args.json { row.json(&fastest) } else { row.line(&fastest) };
+            Ok((Exit::Valid, format!("{line}\n")))
+        },
+    ))
+}
+
+const HEAD: &str = "\
+One node that answers at once, on this machine; clients at full speed; workload register; the history is recorded. The
+second half of the fastest of three runs.
+
+| Clients | Operations/s | p50, p99 | Goal |
+|---|---|---|---|
+";
+
+impl ClientMeasurement {
+    /// Measures a history. A compare-and-set that fails was executed, too.
+    fn of(history: &History) -> ClientMeasurement {
+        let (begin, end) = main_phase(history);
+        let half = end.since(begin) / 2;
+        let entries = history.entries();
+        let took = |op: Op<'_>| {
+            let (invoked, completed) = (entries[op.invoked].time, entries[op.completed?].time);
+            let counts = !op.outcome.is_unknown() && completed > begin + half && completed <= end;
+            counts.then(|| completed.since(invoked).as_secs_f64() * 1e3)
+        };
+        let mut latencies: Vec<f64> = history.ops().filter_map(took).collect();
+        latencies.sort_unstable_by(f64::total_cmp);
+        let at = |percent: usize| latencies.get(latencies.len() * percent / 100).copied().unwrap_or(0.0);
+        let operations_per_second = latencies.len() as f64 / half.as_secs_f64().max(1e-3);
+        ClientMeasurement { operations_per_second, latency_ms: [at(50), at(99)] }
+    }
+}
+
+impl ClientKind {
+    fn line(&self, measured: &ClientMeasurement) -> String {
+        let ClientMeasurement { operations_per_second: rate, latency_ms: [median, most] } = measured;
+        let reached = if *rate < self.goal { "MISSED" } else { "met" };
+        format!(
+            "| {}, {} clients | {rate:.0} | {median:.2} ms, {most:.2} ms | {:.0}: {reached} |",
+            self.name, self.clients, self.goal
+        )
+    }
+
+    fn json(&self, measured: &ClientMeasurement) -> String {
+        let row = serde_json::json!({
+            "clients": self.name, "concurrency": self.clients, "measured": measured, "goal": self.goal,
+        });
+        row.to_string()
+    }
+}
+
+/// Runs the test of a row. A verdict other than valid is an error, since the node is correct.
+fn measure(row: &ClientKind, scratch: &Scratch) -> Result<ClientMeasurement, HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("measure {}", row.name), why);
+    let io_failed = |error: std::io::Error| failed(error.to_string());
+    let (definition, store) = (scratch.path.join("stub.toml"), scratch.path.join("store"));
+    fs::write(&definition, format!("{DEFINITION}\n[client]\n{}\n", row.client)).map_err(io_failed)?;
+    fs::write(scratch.path.join("client.py"), PYTHON_CLIENT).map_err(io_failed)?;
+    let program = std::env::current_exe().map_err(io_failed)?;
+    let mut command = Command::new(&program);
+    command.arg("test").arg(&definition).arg("--store").arg(&store);
+    command.args(["--set", &format!("program={}", program.display())]);
+    command.args(["--on", "local", "--workload", "register", "--nemesis", "none", "--rate", "0", "--quiet"]);
+    command.args(["--time-limit", TIME_LIMIT, "--concurrency", &row.clients.to_string()]);
+    // In CI, the default is to check the history during the run.
+    command.arg("--fail-fast=false").env_remove("GITHUB_ACTIONS");
+    let output = scratch.run(command.stdin(Stdio::null())).map_err(io_failed)?;
+    if !output.status.success() {
+        let text = String::from_utf8_lossy(&output.stdout);
+        return Err(failed(format!("the test failed ({}) {}", output.status, text.trim())));
+    }
+    let recorded = File::open(store.join("latest/history.jsonl")).map_err(io_failed)?;
+    let reading = jsonl::read(BufReader::new(recorded)).map_err(|error| failed(error.to_string()))?;
+    Ok(ClientMeasurement::of(&reading.history))
+}

@@ -1,0 +1,189 @@
+//! `tribunal bench protocols`: compares the throughput, latency and availability of all protocols.
+//!
+//! Each protocol runs in the simulator with five nodes and the first workload that it supports: once without faults,
+//! with ten clients at full speed, and once under every fault that it documents to tolerate. Rates and latencies are
+//! in virtual time. They depend on the protocol (its round trips, syncs and elections) but not on this machine, and
+//! the same seed gives the same numbers everywhere. Only the number of virtual seconds per second depends on the
+//! machine.
+
+use super::{BenchResult, measure_each, usage};
+use crate::check::statistics::{longest_outage, main_phase};
+use crate::cli::args::BenchArgs;
+use crate::cli::terminal;
+use crate::run::trial::{Trial, TrialResult};
+use checkers::Verdict;
+use cluster::HarnessError;
+use history::{FaultKind, History, Op, Time};
+use protocols::catalog::{PROTOCOLS, ProtocolInfo};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// The duration of the run without faults, in virtual seconds.
+const FAULTLESS_SECONDS: u64 = 10;
+/// The duration of the run under faults, in virtual seconds.
+const FAULTY_SECONDS: u64 = 120;
+/// The random seed of every run.
+const SEED: u64 = 1;
+
+/// The measurements of one protocol.
+#[derive(Debug, Serialize)]
+struct ProtocolMeasurement {
+    protocol: &'static str,
+    workload: &'static str,
+    #[serde(rename = "peace")]
+    without_faults: WithoutFaults,
+    #[serde(rename = "storm")]
+    under_faults: UnderFaults,
+}
+
+/// The measurements without faults, with ten clients at full speed.
+#[derive(Debug, Serialize)]
+struct WithoutFaults {
+    /// Successful operations per virtual second.
+    ok_per_second: f64,
+    /// Their median and 99th percentile latency, in virtual microseconds.
+    latency_us: [u64; 2],
+    /// Messages between nodes per successful operation.
+    messages_per_ok: f64,
+}
+
+/// The measurements under every fault that the protocol documents to tolerate.
+#[derive(Debug, Serialize)]
+struct UnderFaults {
+    /// The injected faults, as `--nemesis` accepts them.
+    nemesis: String,
+    /// The number of faults that took effect, by kind. Only rows with the same kinds are comparable under faults.
+    faults: BTreeMap<FaultKind, usize>,
+    /// The percentage of successful operations.
+    ok_percent: f64,
+    /// The longest time without a successful operation, in virtual milliseconds.
+    #[serde(rename = "silence_ms")]
+    longest_outage_ms: u64,
+    /// Virtual seconds per second on one core.
+    virtual_per_second: f64,
+    /// The verdict on the history.
+    verdict: Verdict,
+}
+
+/// Measures the protocols and prints the table. Returns the exit code for the worst verdict on their histories.
+pub fn bench(args: &BenchArgs) -> BenchResult {
+    let wanted = |entry: &&ProtocolInfo| {
+        args.filter.as_ref().is_none_or(|filter| entry.name.contains(filter.as_str()))
+    };
+    let entries: Vec<&ProtocolInfo> = PROTOCOLS.iter().filter(wanted).collect();
+    if entries.is_empty() {
+        return Err(usage(format!("no protocol has {:?} in its name", args.filter.as_deref().unwrap_or(""))));
+    }
+    if !args.json {
+        terminal::print(HEAD);
+    }
+    Ok(measure_each(
+        &entries,
+        |entry| entry.name,
+        |entry| {
+            let measured = measure(entry.name)?;
+            let line = if args.json { serde_json::json!(measured).to_string() } else { measured.line() };
+            Ok((measured.under_faults.verdict.into(), format!("{line}\n")))
+        },
+    ))
+}
+
+const HEAD: &str = "\
+Five simulated nodes. Without faults: 10 clients at full speed. Under faults: 50 operations per second, and every kind of fault
+that the protocol tolerates, so compare only rows with the same faults. Times are virtual. Virtual s/s: virtual seconds per
+second on one core.
+
+| Protocol | Workload | OK/s | p50, p99 | Messages/OK | Under faults: OK | Longest outage | Virtual s/s | Verdict | Faults |
+|---|---|---|---|---|---|---|---|---|---|
+";
+
+impl ProtocolMeasurement {
+    fn line(&self) -> String {
+        let ProtocolMeasurement { protocol, workload, without_faults, under_faults } = self;
+        let [half, most] = without_faults.latency_us.map(|us| us as f64 / 1e3);
+        format!(
+            "| {protocol} | {workload} | {:.0} | {half:.2} ms, {most:.2} ms | {:.1} | {:.1} % | {:.1} s | {:.0} | {} | {} |",
+            without_faults.ok_per_second,
+            without_faults.messages_per_ok,
+            under_faults.ok_percent,
+            under_faults.longest_outage_ms as f64 / 1e3,
+            under_faults.virtual_per_second,
+            under_faults.verdict,
+            under_faults.fault_counts_text(),
+        )
+    }
+}
+
+impl UnderFaults {
+    /// Returns the number of faults by kind, or `none`.
+    fn fault_counts_text(&self) -> String {
+        let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+        if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }
+    }
+}
+
+fn measure(protocol: &'static str) -> Result<ProtocolMeasurement, HarnessError> {
+    let base = Trial::of(protocol, SEED);
+    let faultless = Trial {
+        rate: 0.0,
+        time: Duration::from_secs(FAULTLESS_SECONDS),
+        nemesis: Vec::new(),
+        ..base.clone()
+    };
+    let without_faults = without_faults(&faultless.run()?);
+    let interval = Duration::from_secs(5);
+    let faulty = Trial { rate: 50.0, time: Duration::from_secs(FAULTY_SECONDS), interval, ..base };
+    let begun = Instant::now();
+    let result = faulty.run()?;
+    let took = begun.elapsed();
+    let nemesis: Vec<String> = faulty.nemesis.iter().map(ToString::to_string).collect();
+    let (ok_percent, longest_outage) = availability(&result.history);
+    let analysis = faulty.check(&result)?;
+    let faults = analysis.fault_counts.iter().map(|(kind, counts)| (*kind, counts.installed));
+    let under_faults = UnderFaults {
+        nemesis: nemesis.join(","),
+        faults: faults.collect(),
+        ok_percent,
+        longest_outage_ms: longest_outage.as_millis() as u64,
+        virtual_per_second: FAULTY_SECONDS as f64 / took.as_secs_f64(),
+        verdict: analysis.verdict,
+    };
+    Ok(ProtocolMeasurement { protocol, workload: faultless.workload, without_faults, under_faults })
+}
+
+fn without_faults(result: &TrialResult) -> WithoutFaults {
+    let history = &result.history;
+    let entries = history.entries();
+    let took = |op: Op<'_>| {
+        let done = op.completed.filter(|_| op.outcome.is_ok())?;
+        Some((entries[done].time.0 - entries[op.invoked].time.0) / 1000)
+    };
+    let mut latencies: Vec<u64> = main_ops(history).filter_map(took).collect();
+    latencies.sort_unstable();
+    let at =
+        |part: usize| latencies.get(latencies.len().saturating_sub(1) * part / 100).copied().unwrap_or(0);
+    // Messages are counted over all phases.
+    let ok = history.ops().filter(|op| op.outcome.is_ok()).count().max(1) as f64;
+    WithoutFaults {
+        ok_per_second: latencies.len() as f64 / FAULTLESS_SECONDS as f64,
+        latency_us: [at(50), at(99)],
+        messages_per_ok: result.messages as f64 / ok,
+    }
+}
+
+/// Returns the operations that began in the main phase.
+fn main_ops(history: &History) -> impl Iterator<Item = Op<'_>> {
+    let (_, end) = main_phase(history);
+    history.ops().filter(move |op| history.entries()[op.invoked].time < end)
+}
+
+/// Returns the percentage of successful operations in the main phase, and its longest outage.
+fn availability(history: &History) -> (f64, Duration) {
+    let success =
+        |op: Op<'_>| op.completed.filter(|_| op.outcome.is_ok()).map(|done| history.entries()[done].time);
+    let results: Vec<Option<Time>> = main_ops(history).map(success).collect();
+    let successes = || results.iter().copied().flatten();
+    let percent = 100.0 * successes().count() as f64 / results.len().max(1) as f64;
+    (percent, longest_outage(successes(), main_phase(history)))
+}

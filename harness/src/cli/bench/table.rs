@@ -1,0 +1,224 @@
+//! Prints measurements as a table or as JSON.
+
+use super::machine::Machine;
+use super::measure::CheckerMeasurement;
+use super::rows::Benchmark;
+use serde_json::json;
+use std::fmt::Write;
+
+/// A benchmark with its measurements, to be printed as a line of the table.
+pub struct Line<'l> {
+    /// The benchmark, with its goals.
+    pub row: &'l Benchmark,
+    /// The measurements.
+    pub measured: &'l CheckerMeasurement,
+}
+
+/// Formats measurements as the lines of a table or as JSON, and counts wrong verdicts and missed goals.
+pub struct Table {
+    machine: Machine,
+    json: bool,
+    lines: usize,
+    wrong: usize,
+    missed: usize,
+}
+
+/// The minimum time for reading and checking, in seconds, from which the total time of the process is compared with
+/// it. Below that, process startup dominates.
+const MIN_COMPARED_SECONDS: f64 = 0.05;
+
+impl Line<'_> {
+    /// Returns the verdicts that differ from the expected ones, each with the name of its history.
+    pub fn wrong(&self) -> &[String] {
+        &self.measured.wrong
+    }
+
+    /// Returns the time of the other tool divided by ours.
+    fn ratio(&self) -> Option<f64> {
+        let (peer, measured) = (self.row.peer?, self.measured);
+        Some(peer.seconds / measured.checking.unwrap_or(measured.reading))
+    }
+
+    /// Returns the total time of `tribunal check` divided by the time for reading and checking.
+    fn overhead(&self) -> Option<f64> {
+        let (total, measured) = (self.measured.total.as_ref()?, self.measured);
+        let parts = measured.reading + measured.checking?;
+        (parts >= MIN_COMPARED_SECONDS).then(|| total.seconds / parts)
+    }
+
+    /// Returns the missed goals: the column of the table, and the name in JSON.
+    fn missed(&self) -> Vec<(&'static str, &'static str)> {
+        let (goal, measured) = (self.row.goal, self.measured);
+        let mut missed = Vec::new();
+        let over = |limit: Option<f64>, is: Option<f64>| limit.zip(is).is_some_and(|(limit, is)| is > limit);
+        if measured.undecided > 0 {
+            missed.push(("verdict", "undecided"));
+        }
+        if over(goal.seconds, measured.checking) {
+            missed.push(("check", "time"));
+        }
+        if over(goal.mib.map(|mib| mib as f64), Some((measured.memory >> 20) as f64)) {
+            missed.push(("memory", "memory"));
+        }
+        if over(Some(2.0), self.overhead()) {
+            missed.push(("total", "whole"));
+        }
+        if goal.rate.is_some_and(|rate| self.rate() < rate) {
+            missed.push(("read", "reading"));
+        }
+        missed
+    }
+
+    /// Returns the events that one core reads per second.
+    fn rate(&self) -> f64 {
+        self.measured.events as f64 / self.measured.reading_processor.max(1e-6)
+    }
+
+    fn goal(&self) -> String {
+        let goal = self.row.goal;
+        let parts = [
+            goal.seconds.map(seconds),
+            goal.mib.map(|mib| format!("{mib} MiB")),
+            goal.rate.map(|rate| format!("{:.0} M/s", rate / 1e6)),
+        ];
+        let goal: Vec<String> = parts.into_iter().flatten().collect();
+        let missed: Vec<&str> = self.missed().into_iter().map(|(column, _)| column).collect();
+        match (goal.is_empty(), missed.is_empty()) {
+            (true, true) => String::new(),
+            (false, true) => format!("{}: met", goal.join(", ")),
+            (_, false) => format!("{}: MISSED ({})", goal.join(", "), missed.join(", ")),
+        }
+    }
+}
+
+impl Table {
+    /// Creates an empty table of measurements on `machine`. With `json`, each line is a JSON object.
+    pub fn new(machine: Machine, json: bool) -> Table {
+        Table { machine, json, lines: 0, wrong: 0, missed: 0 }
+    }
+
+    /// Returns the text before the first line: the hardware, and the names of the columns.
+    pub fn header(&self) -> String {
+        if self.json {
+            return format!("{}\n", json!({"machine": self.machine}));
+        }
+        let Machine { processor, cores, memory_gib, kernel, tribunal, load } = &self.machine;
+        format!(
+            "{processor}, {cores} cores, {memory_gib} GiB, Linux {kernel}, load {load}, tribunal {tribunal}\n\
+             read: events per second that one core reads from disk; check: time for checking in memory, on all cores; cpu: its \
+             processor time;\n\
+             memory: its peak, without the history; total: time and peak memory of a `tribunal check` process; peer: another tool \
+             (× how many times as long it took)\n\n\
+             {}",
+            columns(["work", "events", "read", "check", "cpu", "memory", "verdict", "total", "goal", "peer"])
+        )
+    }
+
+    /// Formats the measurements of one benchmark, followed by its wrong verdicts, and counts its failures.
+    pub fn line(&mut self, line: &Line<'_>) -> String {
+        let Line { row, measured } = line;
+        let (missed, wrong) = (line.missed(), line.wrong());
+        self.lines += 1;
+        self.missed += usize::from(!missed.is_empty());
+        self.wrong += usize::from(!wrong.is_empty());
+        if self.json {
+            let (ratio, overhead) = (line.ratio(), line.overhead());
+            let missed: Vec<&str> = missed.into_iter().map(|(_, name)| name).collect();
+            let row = json!({
+                "work": row.name, "measured": measured, "goal_seconds": row.goal.seconds, "goal_mib": row.goal.mib,
+                "goal_rate": row.goal.rate, "peer": row.peer.map(|peer| peer.label), "ratio": ratio,
+                "overhead": overhead, "missed": missed,
+            });
+            return format!("{row}\n");
+        }
+        let checked = measured.checking.is_some();
+        let mib = |bytes: u64| format!("{} MiB", bytes >> 20);
+        let only = |text: String| if checked { text } else { String::new() };
+        let total = measured.total.as_ref();
+        let total = total.map(|total| format!("{}, {}", seconds(total.seconds), mib(total.memory)));
+        let peer = row.peer.map(|peer| format!("{} (×{:.0})", peer.label, line.ratio().unwrap_or(0.0)));
+        let mut text = columns([
+            row.name,
+            &measured.events.to_string(),
+            &format!("{:.2} M/s", line.rate() / 1e6),
+            &measured.checking.map(seconds).unwrap_or_default(),
+            &only(seconds(measured.processor)),
+            &only(mib(measured.memory)),
+            measured.verdict.as_deref().unwrap_or_default(),
+            &total.unwrap_or_default(),
+            &line.goal(),
+            &peer.unwrap_or_default(),
+        ]);
+        for wrong in wrong {
+            let _ = writeln!(text, "  WRONG: {wrong}");
+        }
+        text
+    }
+
+    /// Returns the text after the last line: the number of benchmarks, wrong verdicts and missed goals.
+    pub fn footer(&self) -> String {
+        match self.json {
+            true => String::new(),
+            false => format!(
+                "\n{} rows, {} with a wrong verdict, {} that missed a goal\n",
+                self.lines, self.wrong, self.missed
+            ),
+        }
+    }
+}
+
+fn columns(cells: [&str; 10]) -> String {
+    let [work, events, read, checker, cpu, memory, verdict, check, goal, peer] = cells;
+    let line = format!(
+        "{work:<51} {events:>9} {read:>9} {checker:>9} {cpu:>9} {memory:>8}  {verdict:<9} {check:<18} {goal:<34} {peer}"
+    );
+    format!("{}\n", line.trim_end())
+}
+
+/// Formats a duration in a suitable unit.
+fn seconds(seconds: f64) -> String {
+    match seconds {
+        small if small < 0.001 => format!("{:.0} µs", small * 1e6),
+        small if small < 0.1 => format!("{:.1} ms", small * 1e3),
+        small if small < 1.0 => format!("{:.0} ms", small * 1e3),
+        large => format!("{large:.2} s"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::bench::measure::Total;
+    use crate::cli::bench::rows;
+
+    #[test]
+    fn missed_goals_are_named_like_their_columns() {
+        let row = rows::all().into_iter().find(|row| row.goal.seconds.is_some()).expect("a row has a goal");
+        let measured = CheckerMeasurement {
+            events: 1,
+            reading: 0.01,
+            reading_processor: 0.01,
+            checking: Some(1e3),
+            processor: 1.0,
+            memory: 1 << 40,
+            verdict: None,
+            wrong: Vec::new(),
+            undecided: 1,
+            total: Some(Total { seconds: 1e4, memory: 1 }),
+        };
+        let row = rows::Benchmark { goal: rows::Goal { mib: Some(1), rate: Some(1e9), ..row.goal }, ..row };
+        let line = Line { row: &row, measured: &measured };
+        let mut table = Table::new(Machine::here(), false);
+        let header = table.header();
+        let columns: Vec<&str> = header.lines().last().expect("it has lines").split_whitespace().collect();
+        let text = table.line(&line);
+        let missed =
+            text.split("MISSED (").nth(1).and_then(|rest| rest.split(')').next()).expect("goals are missed");
+        let missed: Vec<&str> = missed.split(", ").collect();
+        assert_eq!(missed, ["verdict", "check", "memory", "total", "read"]);
+        assert!(missed.iter().all(|name| columns.contains(name)), "{columns:?}");
+        let json: serde_json::Value =
+            serde_json::from_str(&Table::new(Machine::here(), true).line(&line)).expect("it is JSON");
+        assert_eq!(json["missed"], json!(["undecided", "time", "memory", "whole", "reading"]));
+    }
+}

@@ -1,0 +1,108 @@
+//! `tribunal clean`: removes what killed runs left behind and reverts their faults.
+//!
+//! A run cleans up after itself, also after an error, and network namespaces vanish with their process. If the
+//! controller is killed with SIGKILL, it can leave mounts of lossy disks, containers, control groups, and faults in
+//! containers of the user. The warden process removes these, unless it was killed too.
+
+use crate::cli::args::target_options;
+use crate::cli::args::{CleanArgs, EngineArgs, Target};
+use crate::cli::exit::Exit;
+use crate::cli::terminal;
+use cluster::HarnessError;
+use serde_json::json;
+use std::fmt::Write;
+
+/// Removes the mounts, control groups, containers and files that ended runs have left, and reverts their faults in the user's
+/// containers. Returns `Exit::Harness` if a step fails, and `Exit::Usage` if an option or the list of hosts is invalid.
+pub fn clean(args: &CleanArgs) -> Exit {
+    if let Err(error) = refuse_without_effect(args) {
+        return terminal::fail(&error, Exit::Usage);
+    }
+    let hosts = match args.ssh.hosts.as_ref().map(|_| target_options::hosts(&args.ssh)).transpose() {
+        Ok(hosts) => hosts,
+        // Validate the hosts before removing anything.
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    let (mut page, mut failed) = (String::new(), false);
+    let mut report_step = |done: Result<String, String>| match done {
+        Ok(step) => {
+            terminal::data(|| json!({"done": step}));
+            let _ = writeln!(page, "{step}");
+        }
+        Err(why) => {
+            failed = true;
+            terminal::data(|| json!({"error": why}));
+            terminal::warn(&why);
+        }
+    };
+    match linux::disk::leftovers() {
+        Ok(mounts) => mounts.iter().for_each(|mount| {
+            let removed = linux::disk::unmount_leftover(mount)
+                .map(|()| format!("removed the mount {}", mount.display()));
+            report_step(removed.map_err(|why| why.to_string()));
+        }),
+        Err(why) => report_step(Err(why.to_string())),
+    }
+    for group in live::clean_groups() {
+        let removed = group.map(|group| format!("removed the control group {}", group.display()));
+        report_step(removed.map_err(|why| why.to_string()));
+    }
+    for container in live::clean_external_containers() {
+        report_step(container.map(|name| format!("reverted the faults in the container {name}")));
+    }
+    match vm::remove_saved_machines() {
+        Ok(Some((count, cache))) if count > 0 => {
+            report_step(Ok(format!("removed {count} saved virtual machines from {}", cache.display())));
+        }
+        Ok(_) => {}
+        Err(error) => report_step(Err(format!("cannot remove saved virtual machines: {error}"))),
+    }
+    let engine = target_options::docker_options(&args.engine);
+    if let Some(hosts) = hosts {
+        let cleaned = live::ssh::clean(&hosts, &target_options::ssh_options(&args.ssh, &engine));
+        report_step(
+            cleaned
+                .map(|()| "removed Tribunal's files and processes from the hosts".to_owned())
+                .map_err(|error| error.to_string()),
+        );
+    }
+    match engine.clean() {
+        Ok(Some(names)) => names.into_iter().for_each(|name| report_step(Ok(format!("removed {name}")))),
+        // Without a container engine there are no containers.
+        Ok(None) => {
+            report_step(Ok(format!("skipped containers: {} is not installed", args.engine.docker_command)));
+        }
+        // On many machines it is installed and never used by Tribunal, so this is no failure.
+        Err(error) => terminal::warn(&format!("containers were not checked: {error}")),
+    }
+    terminal::print(if page.is_empty() { "nothing to clean\n" } else { &page });
+    if failed { Exit::Harness } else { Exit::Valid }
+}
+
+/// Refuses options for hosts if no hosts are given, since they would not be cleaned. Options that version 0.1 ignored, and
+/// those without which more is cleaned, only cause a warning.
+fn refuse_without_effect(args: &CleanArgs) -> Result<(), HarnessError> {
+    let targets: &[Target] = match &args.ssh.hosts {
+        Some(_) => &[Target::Docker, Target::Ssh],
+        None => &[Target::Docker],
+    };
+    for option in target_options::misplaced_options(&args.ssh, &args.engine, None, targets) {
+        let (flag, why) = (option.flag, "it requires --hosts FILE");
+        if !option.was_ignored {
+            return Err(HarnessError::new(format!("use {flag}"), why));
+        }
+        terminal::warn(&format!("{flag} has no effect: {why}"));
+    }
+    let EngineArgs { containers, compose, image, .. } = &args.engine;
+    let ignored = [
+        (!containers.is_empty(), "--containers"),
+        (compose.is_some(), "--compose"),
+        (image.is_some(), "--image"),
+    ];
+    for (_, flag) in ignored.iter().filter(|(typed, _)| *typed) {
+        terminal::warn(&format!(
+            "{flag} has no effect: `tribunal clean` reverts the faults in all containers, and removes only its own"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,202 @@
+//! Measures a run for comparison with others.
+
+use crate::check::fault_results::FaultAttempt;
+use crate::check::statistics::{longest_outage, main_phase};
+use crate::run::RunResult;
+use history::{History, Op, Outcome, Time};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A measured property of a run, by which `tribunal compare` compares systems. Only operations that began before the end of the
+/// main phase count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Metric {
+    /// The share of all operations that succeeded, in percent. Operations with an unknown outcome did not succeed.
+    OkPercent,
+    /// The number of successful operations per second of the main phase.
+    OkPerSecond,
+    /// The median latency of successful operations that began without an active fault, in milliseconds.
+    CalmP50Ms,
+    /// The 99th percentile of the latency of successful operations that began without an active fault, in milliseconds.
+    CalmP99Ms,
+    /// The median latency of successful operations that began under a fault, in milliseconds.
+    FaultyP50Ms,
+    /// The 99th percentile of the latency of successful operations that began under a fault, in milliseconds.
+    FaultyP99Ms,
+    /// The longest outage: the longest time in the main phase without a successful operation, in milliseconds.
+    OutageMs,
+    /// The median time from a fault to the first success of an operation that began after it, or to the end of the run if
+    /// none succeeded, in milliseconds.
+    RecoveryMs,
+    /// The number of messages between nodes per successful operation, both in the main phase. Missing if no messages were
+    /// recorded.
+    MessagesPerOk,
+    /// The size of the messages between nodes per successful operation in bytes, both in the main phase. Missing if it was not
+    /// measured.
+    BytesPerOk,
+    /// How often nodes synced a file to disk per successful operation, both in the main phase. Missing if it was not counted.
+    SyncsPerOk,
+}
+
+impl Metric {
+    /// Every metric, in display order.
+    pub const ALL: [Metric; 11] = [
+        Metric::OkPercent,
+        Metric::OkPerSecond,
+        Metric::CalmP50Ms,
+        Metric::CalmP99Ms,
+        Metric::FaultyP50Ms,
+        Metric::FaultyP99Ms,
+        Metric::OutageMs,
+        Metric::RecoveryMs,
+        Metric::MessagesPerOk,
+        Metric::BytesPerOk,
+        Metric::SyncsPerOk,
+    ];
+
+    /// Returns the metric's name with its unit, as the table shows it, such as `longest outage, ms`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Metric::OkPercent => "successful operations, %",
+            Metric::OkPerSecond => "successful operations per second",
+            Metric::CalmP50Ms => "latency without faults, median, ms",
+            Metric::CalmP99Ms => "latency without faults, 99 %, ms",
+            Metric::FaultyP50Ms => "latency under faults, median, ms",
+            Metric::FaultyP99Ms => "latency under faults, 99 %, ms",
+            Metric::OutageMs => "longest outage, ms",
+            Metric::RecoveryMs => "recovery after a fault, median, ms",
+            Metric::MessagesPerOk => "messages per successful operation",
+            Metric::BytesPerOk => "bytes between nodes per successful operation",
+            Metric::SyncsPerOk => "disk syncs per successful operation",
+        }
+    }
+
+    /// Returns whether larger values are better; otherwise smaller ones are.
+    pub fn is_better_larger(self) -> bool {
+        matches!(self, Metric::OkPercent | Metric::OkPerSecond)
+    }
+}
+
+/// Returns the metrics of a run. A metric is missing if there was nothing to measure, such as no operation under a
+/// fault.
+pub fn measure(result: &RunResult) -> BTreeMap<Metric, f64> {
+    let history = &result.history;
+    let (begin, end) = main_phase(history);
+    let time = |event: usize| history.entries()[event].time;
+    let made: Vec<&FaultAttempt> =
+        result.analysis.faults.iter().filter(|attempt| attempt.result != "skipped").collect();
+    let is_faulty =
+        |at: Time| made.iter().any(|fault| fault.at <= at && fault.until.is_none_or(|until| at < until));
+    let (mut calls, mut calm, mut faulty, mut successes) = (0_u64, Vec::new(), Vec::new(), Vec::new());
+    for op in history.ops().filter(|op| time(op.invoked) < end) {
+        calls += 1;
+        if let Some(done) = op.completed.filter(|_| op.outcome.is_ok()) {
+            let (from, to) = (time(op.invoked), time(done));
+            successes.push(to);
+            let latencies = if is_faulty(from) { &mut faulty } else { &mut calm };
+            latencies.push(to.since(from).as_secs_f64() * 1e3);
+        }
+    }
+    let seconds = end.since(begin).as_secs_f64().max(1e-9);
+    let ok = successes.len() as f64;
+    let outage = longest_outage(successes.iter().copied(), (begin, end));
+    let mut measures = BTreeMap::from([
+        (Metric::OkPercent, 100.0 * ok / calls.max(1) as f64),
+        (Metric::OkPerSecond, ok / seconds),
+        (Metric::OutageMs, outage.as_secs_f64() * 1e3),
+    ]);
+    for (latencies, half, most) in
+        [(calm, Metric::CalmP50Ms, Metric::CalmP99Ms), (faulty, Metric::FaultyP50Ms, Metric::FaultyP99Ms)]
+    {
+        measures.extend(quantile(latencies.clone(), 0.5).map(|value| (half, value)));
+        measures.extend(quantile(latencies, 0.99).map(|value| (most, value)));
+    }
+    let recoveries = made.iter().filter_map(|fault| recovery(history, fault.seen));
+    let recoveries = recoveries.map(|time| time.as_secs_f64() * 1e3).collect();
+    measures.extend(quantile(recoveries, 0.5).map(|value| (Metric::RecoveryMs, value)));
+    let observations = &result.observations;
+    let messages = Some(observations.messages_sent(&(begin..end)) as u64).filter(|count| *count > 0);
+    for (metric, used) in [
+        (Metric::MessagesPerOk, messages),
+        (Metric::BytesPerOk, observations.bytes_sent),
+        (Metric::SyncsPerOk, observations.syncs),
+    ] {
+        measures.extend(used.filter(|_| ok > 0.0).map(|used| (metric, used as f64 / ok)));
+    }
+    measures
+}
+
+/// Returns the time from a fault that took effect at `fault` to the first success of an operation that began after it. If
+/// none succeeded, also not after the repair of all faults, this is the time to the end of the history. `None` if no
+/// operation of the main phase began after the fault, so that nothing shows its effect.
+fn recovery(history: &History, fault: Time) -> Option<Duration> {
+    let time = |event: usize| history.entries()[event].time;
+    let (_, end) = main_phase(history);
+    let later = || history.ops().filter(|op| time(op.invoked) >= fault);
+    if !later().any(|op| time(op.invoked) < end) {
+        return None;
+    }
+    let successes = later().filter(|op| op.outcome.is_ok()).filter_map(|op| op.completed).map(time);
+    let last = history.entries().last().map_or(fault, |entry| entry.time);
+    Some(successes.min().unwrap_or(last).since(fault))
+}
+
+/// Returns the quantile at `share`, where 0.5 is the median; `None` if there are no values.
+pub fn quantile(mut values: Vec<f64>, share: f64) -> Option<f64> {
+    values.sort_unstable_by(f64::total_cmp);
+    let place = ((values.len() as f64 * share).ceil() as usize).max(1) - 1;
+    values.get(place).copied()
+}
+
+/// Counts the operations that failed or have an unknown outcome, by their outcome in words. Digits are left out of the words,
+/// so that the same reason on two nodes counts as one.
+pub fn count_failures(history: &History) -> BTreeMap<String, usize> {
+    let mut reasons = BTreeMap::new();
+    let reason = |op: Op<'_>| match op.outcome {
+        Outcome::Ok(_) => None,
+        // Numbers, such as those of nodes and values, would make every reason different.
+        other => Some(other.to_string().chars().filter(|c| !c.is_ascii_digit()).collect::<String>()),
+    };
+    history.ops().filter_map(reason).for_each(|reason| *reasons.entry(reason).or_default() += 1);
+    reasons
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Call, Event, FailReason, Key, NodeId, Phase, ProcessId, Reply};
+
+    /// Returns a history with a read in seconds 1, 3 and 6 of the main phase, and one in the final phase. Each takes a
+    /// second; `successes` says which of them succeed.
+    fn history(successes: [bool; 4]) -> History {
+        let mut history = History::new();
+        let mut push = |second, event| history.push(Time::from_secs(second), event).unwrap();
+        push(0, Event::Phase(Phase::Main));
+        for (begin, succeeds) in [1, 3, 6, 12].into_iter().zip(successes) {
+            if begin == 12 {
+                push(10, Event::Phase(Phase::Final));
+            }
+            let (process, node, call) = (ProcessId(0), NodeId(1), Call::Read { key: Key(0) });
+            push(begin, Event::Invoke { process, node, call });
+            let failure = Outcome::Fail(FailReason::Unreachable);
+            let outcome = if succeeds { Outcome::Ok(Reply::Read(None)) } else { failure };
+            push(begin + 1, Event::Complete { process, outcome });
+        }
+        push(20, Event::Phase(Phase::Done));
+        history
+    }
+
+    #[test]
+    fn a_system_that_does_not_recover_counts_as_down_until_the_end() {
+        let after = |successes, fault| {
+            recovery(&history(successes), Time::from_secs(fault)).map(|time| time.as_secs())
+        };
+        assert_eq!(after([true; 4], 2), Some(2));
+        assert_eq!(after([true, false, true, true], 2), Some(5));
+        assert_eq!(after([true, false, false, true], 2), Some(11), "only after the repair");
+        assert_eq!(after([true, false, false, false], 2), Some(18));
+        assert_eq!(after([false; 4], 8), None, "no operation of the main phase shows it");
+    }
+}

@@ -1,0 +1,78 @@
+//! The options of comparisons, as `compare.json` has them, and their defaults.
+
+use crate::cli::args::{STORE, Target, TestArgs};
+use crate::spec::command;
+use crate::spec::passwords;
+use std::path::PathBuf;
+
+/// The options that choose faults.
+const FAULT_OPTIONS: [&str; 4] = ["--nemesis", "--nemesis-file", "--plan", "--swarm"];
+/// The default faults of earlier versions, which recorded only the options that the user had given.
+const UNRECORDED_FAULTS: &str = "partition,kill,pause,packets";
+
+/// Returns whether an option is among these, also as `--option=value`.
+pub fn has_option(options: &[String], flag: &str) -> bool {
+    options.iter().any(|word| word.split('=').next() == Some(flag))
+}
+
+/// Returns whether the options choose faults.
+pub fn choose_faults(options: &[String]) -> bool {
+    FAULT_OPTIONS.iter().any(|flag| has_option(options, flag))
+}
+
+/// Returns the target of a comparison of these systems whose options name none.
+pub fn default_target(systems: &[String]) -> Target {
+    let simulated = systems.iter().all(|name| protocols::catalog::lookup(name).is_some());
+    if simulated { Target::Sim } else { Target::Auto }
+}
+
+/// Returns the options of a comparison of these systems in one spelling, so that options with the same meaning are equal:
+/// ordered, without defaults and passwords, and with the faults and the target that earlier versions did not record. The
+/// workload and the consistency model are left out, because each system can have its own. `None` if this version does not
+/// support an option.
+pub fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<String>> {
+    let mut args =
+        TestArgs::parse(["test", "raft"].map(str::to_owned).into_iter().chain(passwords::replace(options)))
+            .ok()?;
+    if !has_option(options, "--on") {
+        args.on = default_target(systems);
+    }
+    if !choose_faults(options) {
+        args.nemesis = Some(UNRECORDED_FAULTS.to_owned());
+    }
+    let args = TestArgs {
+        workload: None,
+        expect: None,
+        // The first seed of a comparison is 1 by default.
+        seed: args.seed.filter(|seed| *seed != 1),
+        store: PathBuf::from(STORE),
+        ..args
+    };
+    // Without `test` and the system.
+    Some(passwords::hide(&command::words(&args.outline(), None)[2..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_with_the_same_meaning_are_equal() {
+        let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        let spelled = |options: &str, systems: &str| in_one_spelling(&words(options), &words(systems));
+        let recorded = "--on sim --workload register --nemesis partition,kill,pause,packets";
+        for (one, other, systems) in [
+            ("", recorded, "raft zab"),
+            ("", "--on auto --nemesis partition,kill,pause,packets", "raft etcd"),
+            ("--time-limit 60s --rate=50 --seed 1", "--rate 50 --time-limit=1m", "raft"),
+            ("--client-option password=…", "--client-option=password=open", "postgres"),
+        ] {
+            assert!(spelled(one, systems).is_some(), "{one}");
+            assert_eq!(spelled(one, systems), spelled(other, systems));
+        }
+        for other in ["--nemesis kill", "--on local", "--rate 50", "--seed 2", "--swarm"] {
+            assert_ne!(spelled(other, "raft"), spelled("", "raft"), "{other}");
+        }
+        assert_eq!(spelled("--unheard-of 1", "raft"), None);
+    }
+}

@@ -1,0 +1,147 @@
+//! The table of a comparison, for terminals and browsers.
+
+use super::Comparison;
+use super::measure::{Metric, quantile};
+use crate::report::markup::escaped;
+use crate::spec::command::quote_for_shell;
+use std::fmt::Write;
+
+/// The rows of the table: a name, and a cell for each system.
+fn rows(comparison: &Comparison) -> Vec<(String, Vec<String>)> {
+    let systems = &comparison.systems;
+    let mut rows = vec![
+        ("workload and model".to_owned(), systems.iter().map(|system| system.level.clone()).collect()),
+        ("verdict".to_owned(), systems.iter().map(|system| system.verdict.clone()).collect()),
+    ];
+    for metric in Metric::ALL {
+        let cells: Vec<String> = systems
+            .iter()
+            .map(|system| cell(system.values.get(&metric).map_or(&[], Vec::as_slice)))
+            .collect();
+        if cells.iter().any(|cell| cell != "–") {
+            rows.push((metric.name().to_owned(), cells));
+        }
+    }
+    let mut kinds: Vec<&String> = systems.iter().flat_map(|system| system.faults.keys()).collect();
+    kinds.sort_unstable();
+    kinds.dedup();
+    for kind in kinds {
+        let cell = |count: usize| if count == 0 { "not exposed".to_owned() } else { count.to_string() };
+        let cells = systems.iter().map(|system| cell(system.faults.get(kind).copied().unwrap_or(0)));
+        rows.push((format!("faults: {kind}"), cells.collect()));
+    }
+    let reasons = systems.iter().map(|system| {
+        let mut reasons: Vec<(&String, &usize)> = system.reasons.iter().collect();
+        reasons.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+        let named = reasons.iter().take(1).map(|(reason, count)| format!("{count} {}", reason.trim()));
+        named.collect::<Vec<_>>().join("; ")
+    });
+    rows.push(("most frequent failures".to_owned(), reasons.collect()));
+    rows
+}
+
+/// Returns the median of the values with their range.
+fn cell(values: &[f64]) -> String {
+    let at = |share| quantile(values.to_vec(), share);
+    match (at(0.5), at(0.0), at(1.0)) {
+        (Some(half), Some(least), Some(most)) if values.len() > 1 => {
+            format!("{} ({}–{})", number(half), number(least), number(most))
+        }
+        (Some(half), ..) => number(half),
+        _ => "–".to_owned(),
+    }
+}
+
+/// Returns a number with at least three significant digits.
+pub fn number(value: f64) -> String {
+    let digits = match value.abs() {
+        large if large >= 100.0 => 0,
+        middle if middle >= 10.0 => 1,
+        small if small > 0.0 && small < 1.0 => 2 + (-small.log10()).ceil() as usize,
+        _ => 2,
+    };
+    format!("{value:.digits$}")
+}
+
+/// Returns the table of a comparison as text for a terminal: a column for each system.
+pub fn text(comparison: &Comparison) -> String {
+    let heads = comparison.systems.iter().map(|system| system.system.clone()).collect();
+    let mut rows = rows(comparison);
+    rows.insert(0, (String::new(), heads));
+    let width = |cells: &mut dyn Iterator<Item = &String>| {
+        cells.map(|cell| cell.chars().count()).max().unwrap_or(0).min(46)
+    };
+    let first = width(&mut rows.iter().map(|(name, _)| name));
+    let widths: Vec<usize> = (0..comparison.systems.len())
+        .map(|column| width(&mut rows.iter().map(|(_, cells)| &cells[column])))
+        .collect();
+    let mut page = String::new();
+    for (name, cells) in &rows {
+        let _ = write!(page, "{name:first$}");
+        for (cell, width) in cells.iter().zip(&widths) {
+            let shown: String = cell.chars().take(46).collect();
+            let _ = write!(page, "  {shown:width$}");
+        }
+        page.truncate(page.trim_end().len());
+        page.push('\n');
+    }
+    page
+}
+
+/// Returns the table of a comparison as an HTML page, with a bar for each value.
+pub fn html(comparison: &Comparison) -> String {
+    let mut body = String::from("<table><tr><th></th>");
+    for system in &comparison.systems {
+        let _ = write!(body, "<th>{}</th>", escaped(&system.system));
+    }
+    body.push_str("</tr>");
+    for (name, cells) in rows(comparison) {
+        let metric = Metric::ALL.into_iter().find(|metric| metric.name() == name);
+        let half = |system: &super::SystemMeasurement| quantile(system.values.get(&metric?)?.clone(), 0.5);
+        let values: Vec<Option<f64>> = comparison.systems.iter().map(half).collect();
+        let most = values.iter().flatten().copied().fold(0.0, f64::max);
+        let _ = write!(body, "<tr><td>{}</td>", escaped(&name));
+        for (cell, value) in cells.iter().zip(values) {
+            let share = value.filter(|_| most > 0.0).map(|value| 100.0 * value / most);
+            let bar = share.map(|share| {
+                format!("<div style=\"height: 5px; width: {share:.0}%; background: var(--accent)\"></div>")
+            });
+            let _ = write!(body, "<td>{}{}</td>", escaped(cell), bar.unwrap_or_default());
+        }
+        body.push_str("</tr>\n");
+    }
+    let options = escaped(&quote_for_shell(&comparison.options));
+    format!(
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>Comparison</title><style>{}\
+         td, th, td:last-child, th:last-child {{ white-space: normal; width: auto; }}</style></head><body><main>\
+         <h1>Comparison</h1><p>The same operations, rate, seeds and faults for every system: median and range of all runs. \
+         Options: <code>{options}</code></p>{body}</table></main></body></html>\n",
+        include_str!("../../report/page/page.css")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_on_the_page_can_be_pasted_into_a_shell() {
+        let options = ["--set", "title=a b"].map(str::to_owned).to_vec();
+        let page = html(&Comparison { options, systems: Vec::new() });
+        assert!(page.contains("<code>--set 'title=a b'</code>"), "{page}");
+    }
+
+    #[test]
+    fn small_numbers_are_not_rounded_to_zero() {
+        for (value, text) in [
+            (0.0, "0.00"),
+            (0.000_512, "0.000512"),
+            (0.25, "0.250"),
+            (1.5, "1.50"),
+            (34.56, "34.6"),
+            (1234.4, "1234"),
+        ] {
+            assert_eq!(number(value), text);
+        }
+    }
+}

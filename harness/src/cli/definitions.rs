@@ -1,0 +1,71 @@
+//! `tribunal show` and `tribunal init`: definitions of systems as starting points for others.
+
+use crate::cli::args::{InitArgs, ShowArgs};
+use crate::cli::exit::Exit;
+use crate::cli::terminal;
+use crate::spec::command::quote_for_shell;
+use crate::spec::suggest;
+use cluster::HarnessError;
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+use systems::{SHIPPED_DEFINITIONS, SystemSpec};
+
+/// The example that `tribunal init` writes: a working service, its definition and its client.
+const EXAMPLE: [(&str, &str); 3] = [
+    ("kv.toml", include_str!("../../../targets/systems/examples/kv/kv.toml")),
+    ("kv.py", include_str!("../../../targets/systems/examples/kv/kv.py")),
+    ("client.py", include_str!("../../../targets/systems/examples/kv/client.py")),
+];
+
+/// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
+pub fn show(args: &ShowArgs) -> Exit {
+    let name = &args.system;
+    let known = || SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name);
+    let why = match systems::find(name) {
+        Ok(SystemSpec::Defined(definition)) => {
+            terminal::print(&definition.source);
+            return Exit::Valid;
+        }
+        Ok(SystemSpec::Protocol(_)) => {
+            "it is a protocol of the reference node, which has no definition".to_owned()
+        }
+        Err(error) if systems::names_file(name) => return terminal::fail(&error, Exit::Usage),
+        Err(_) => format!("there is no such system{}", suggest::hint(name, known())),
+    };
+    let error = HarnessError::new(format!("show the definition of {name}"), why);
+    let names: Vec<&str> = known().collect();
+    terminal::fail(&error.advise(format!("Available: {}", names.join(", "))), Exit::Usage)
+}
+
+/// Writes an example of a system, with its definition and its client, into a directory. Returns `Exit::Usage` if that
+/// fails, for example because a file exists already; otherwise `Exit::Valid`.
+pub fn init(args: &InitArgs) -> Exit {
+    match write(&args.directory) {
+        Ok(()) => {
+            let directory = args.directory.display();
+            let definition = args.directory.join(EXAMPLE[0].0).display().to_string();
+            let command = quote_for_shell(&["tribunal".to_owned(), "test".to_owned(), definition]);
+            let files = EXAMPLE.map(|(name, _)| name).join(", ");
+            terminal::print(&format!(
+                "wrote {files} to {directory}\n\nTest this example, then replace kv.py by your service:\n\n  {command}\n"
+            ));
+            Exit::Valid
+        }
+        Err(error) => terminal::fail(&error, Exit::Usage),
+    }
+}
+
+fn write(directory: &Path) -> Result<(), HarnessError> {
+    fs::create_dir_all(directory)
+        .map_err(|error| HarnessError::new(format!("create {}", directory.display()), error))?;
+    for (name, text) in EXAMPLE {
+        let path = directory.join(name);
+        let created = fs::File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+        created.map_err(|error| {
+            let error = HarnessError::new(format!("write {}", path.display()), error);
+            error.advise("Choose a new directory: tribunal init DIR")
+        })?;
+    }
+    Ok(())
+}

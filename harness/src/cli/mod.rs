@@ -1,0 +1,94 @@
+//! The program `tribunal`: one file or folder for each command, and what they share.
+
+pub mod args;
+mod bench;
+mod check;
+mod clean;
+mod compare;
+mod definitions;
+mod doctor;
+pub mod exit;
+mod generate;
+mod list;
+mod recorded;
+mod replay;
+mod runs;
+mod serve;
+mod shrink;
+mod sweep;
+mod system_check;
+mod terminal;
+mod test;
+
+use crate::run::{program, warden};
+use args::{Command, WardenArgs, mapping, typed};
+use exit::Exit;
+use live::warden::WatchedRun;
+use std::process::ExitCode;
+
+/// Parses the command line, runs the subcommand and returns the exit code.
+pub fn main() -> ExitCode {
+    program::use_own();
+    let (args, mapping, matches) = match mapping::parse(typed::normalized(std::env::args_os())) {
+        Ok(parsed) => parsed,
+        Err(error) => {
+            let usage = error.use_stderr();
+            let _ = error.print();
+            return if usage { Exit::Usage } else { Exit::Valid }.into();
+        }
+    };
+    if mapping::wants_json(&matches) {
+        terminal::use_json();
+    }
+    match args.command {
+        Command::Test(options) => test::test(*options).into(),
+        Command::Record(options) => test::record(&options).into(),
+        Command::Machine => vm::run_guest(),
+        Command::Check(options) => check::check(&options, &mapping).into(),
+        Command::Bench(options) => bench::bench(&options).into(),
+        Command::List(options) => list::list(&options).into(),
+        Command::Init(options) => definitions::init(&options).into(),
+        Command::Show(options) => definitions::show(&options).into(),
+        Command::Doctor(options) => warden::watching(|| doctor::doctor(&options)).into(),
+        Command::Runs(options) => runs::runs(&options).into(),
+        Command::Sweep(options) => sweep::sweep(&options, args::is_trusted(&matches)).into(),
+        Command::Merge(options) => sweep::merge(&options).into(),
+        Command::Compare(options) => compare::compare(&options).into(),
+        Command::Serve(options) => serve::serve(&options).into(),
+        Command::Replay(options) => replay::replay(&options, args::is_trusted(&matches)).into(),
+        Command::Shrink(options) => shrink::shrink(&options, args::is_trusted(&matches)).into(),
+        Command::Clean(options) => clean::clean(&options).into(),
+        Command::Generate { directory } => generate::generate(&directory).into(),
+        Command::Agent(options) => agent::run(&options),
+        Command::Warden(options) => watch(options),
+        Command::Supervise(options) => systems::supervisor::supervise(&options),
+        Command::Unit(options) => systems::supervisor::run_unit(&options),
+        Command::Node(options) => node(*options),
+    }
+}
+
+/// Runs one reference node, the built-in implementation of protocols such as Raft, until it is stopped. Returns the exit code
+/// of this process.
+pub fn node(args: node::NodeArgs) -> ExitCode {
+    match node::run(args, linux::clock::kernel_time) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            terminal::warn(&error.to_string());
+            ExitCode::from(error.exit_code())
+        }
+    }
+}
+
+/// Runs as the warden: waits until the controller, the process that runs the test, has exited, and removes what it left
+/// behind. Returns a failure if something remains.
+fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> ExitCode {
+    let watched = live::warden::watch(&WatchedRun { controller, directory, engine: docker_command });
+    if watched.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Returns the test that the words after `tribunal test` describe, without reading files.
+#[cfg(test)]
+pub fn spec_of_words(words: &[&str]) -> crate::TestSpec {
+    program::use_own();
+    args::TestArgs::parse(["test"].iter().chain(words)).unwrap().outline()
+}

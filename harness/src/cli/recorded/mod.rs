@@ -1,0 +1,4 @@
+//! Runs that were recorded earlier, perhaps by a stranger.
+
+pub mod run;
+pub mod trust;

@@ -1,0 +1,106 @@
+//! Reads a recorded run so that it can be repeated, from its directory or from one file with everything that belongs to
+//! it.
+
+use super::trust;
+use crate::check::analyze;
+use crate::cli::args::TestArgs;
+use crate::cli::args::target_options::without_ignored_options;
+use crate::spec::faults::NEMESIS_FILE;
+use crate::spec::operations;
+use crate::store::history_file::HistoryFile;
+use crate::store::portable::{self, Portable};
+use crate::store::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
+use crate::store::seal;
+use cluster::HarnessError;
+use history::History;
+use serde_json::Value;
+use std::fs;
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+/// A recorded run that was opened to be repeated.
+pub struct RecordedRun {
+    /// The run directory.
+    pub run_directory: RunDirectory,
+    /// The configuration of the run.
+    pub test: TestFile,
+    /// The arguments that repeat the run. Files that it was given are replaced by the copies in its directory.
+    pub args: TestArgs,
+    /// The digest of the run's history, which shows whether a repeated run is equal; `None` if the history was not checked.
+    pub digest: Option<String>,
+    /// Removes the unpacked files at the end.
+    unpacked: Option<TempDir>,
+}
+
+impl RecordedRun {
+    /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that `tribunal shrink`
+    /// wrote. If it was not recorded there, the user must consent to the programs that it names, or has done so (`trusted`).
+    ///
+    /// # Errors
+    /// If it cannot be read, is not a run of `tribunal test`, or is not trusted.
+    pub fn open(path: &Path, trusted: bool) -> Result<RecordedRun, HarnessError> {
+        let portable = if path.is_file() { Portable::read(path)? } else { None };
+        let unpacked = portable.as_ref().map(Portable::unpack).transpose();
+        let unpacked =
+            unpacked.map_err(|error| HarnessError::new(format!("unpack {}", path.display()), error))?;
+        let run = RecordedRun::read(path, unpacked)?;
+        if !portable.map_or_else(|| run.is_own(), |portable| is_in_own_run(path, &portable)) {
+            let doing = format!("repeat {}", path.display());
+            trust::confirm(&doing, std::slice::from_ref(&run.args), &run.run_directory.path, trusted)?;
+        }
+        Ok(run)
+    }
+
+    /// Reads the history of the run.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn history(&self) -> Result<History, HarnessError> {
+        Ok(analyze::read(&self.run_directory.history_path())?.0)
+    }
+
+    fn is_own(&self) -> bool {
+        self.unpacked.is_none() && seal::is_own(&self.run_directory.path.join("."), &self.test)
+    }
+
+    /// Reads the run at `path`, or the files that were `unpacked` from it.
+    fn read(path: &Path, unpacked: Option<TempDir>) -> Result<RecordedRun, HarnessError> {
+        let failed = |why: &str| HarnessError::new(format!("repeat {}", path.display()), why);
+        let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
+        let run = source.run.clone().ok_or_else(|| failed("it is not a run of `tribunal test`"))?;
+        let test = run.read_test_file()?.ok_or_else(|| failed("there is no test.json beside its history"))?;
+        let args = TestArgs::parse(&test.reproduce).map_err(|why| match test.reproduce.is_empty() {
+            true => failed("its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"),
+            false => failed(&format!("its test.json has unusable arguments: {why}")),
+        })?;
+        let args = with_copied_files(without_ignored_options(args).0, &run.path);
+        let verdict = fs::read(run.path.join("verdict.json")).ok();
+        let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
+        Ok(RecordedRun { run_directory: run, test, args, digest, unpacked })
+    }
+}
+
+/// Returns whether the portable file at `path` is still in the directory of the user's own run from which it was made.
+fn is_in_own_run(path: &Path, portable: &Portable) -> bool {
+    let beside = RecordedRun::read(&path.with_file_name("."), None).ok().filter(RecordedRun::is_own);
+    let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.args.system).ok());
+    packed.is_some_and(|packed| packed.runs_the_same_as(portable))
+}
+
+/// Replaces paths of files that the run has copies of.
+fn with_copied_files(args: TestArgs, run: &Path) -> TestArgs {
+    let copy = |original: Option<PathBuf>, name: &str| {
+        original.map(|original| Some(run.join(name)).filter(|copy| copy.exists()).unwrap_or(original))
+    };
+    // The definition's programs are beside the original.
+    let definition = run.join(DEFINITION_FILE);
+    let moved = portable::is_path(&args.system) && !Path::new(&args.system).exists() && definition.exists();
+    TestArgs {
+        system: if moved { definition.display().to_string() } else { args.system },
+        plan: copy(args.plan, "plan.json"),
+        operations: copy(args.operations, operations::FILE),
+        nemesis_file: copy(args.nemesis_file, NEMESIS_FILE),
+        ..args
+    }
+}

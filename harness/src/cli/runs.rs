@@ -1,0 +1,117 @@
+//! `tribunal runs`: lists the recorded runs of a store, and deletes old ones.
+
+use crate::cli::args::RunsArgs;
+use crate::cli::exit::Exit;
+use crate::cli::sweep::kept_runs;
+use crate::cli::terminal;
+use crate::store::run_directory::TestFile;
+use crate::store::runs::{ListedRun, all, unreadable};
+use cluster::HarnessError;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::fs;
+
+/// Prints the runs that `args` selects, the newest first, or deletes them. Returns `Exit::Usage` if the runs cannot be read,
+/// `Exit::Harness` if they cannot be printed or one cannot be deleted, and otherwise `Exit::Valid`.
+pub fn runs(args: &RunsArgs) -> Exit {
+    let done = find(args).and_then(|runs| {
+        if args.delete {
+            return Ok(delete(&runs));
+        }
+        runs.iter().for_each(print_data);
+        let sweeps = if args.sweeps.is_empty() { sweep_table(args)? } else { String::new() };
+        Ok(terminal::print_result(&(table(&runs) + &sweeps)))
+    });
+    done.unwrap_or_else(|error| terminal::fail(&error, Exit::Usage))
+}
+
+/// Returns the runs that `args` selects: those of the given sweeps, or else those in the store that belong to no sweep.
+fn find(args: &RunsArgs) -> Result<Vec<ListedRun>, HarnessError> {
+    let mut runs = Vec::new();
+    if args.sweeps.is_empty() {
+        // A store that does not exist may be misspelt.
+        fs::metadata(&args.store).map_err(|error| unreadable(&args.store, error))?;
+        runs = all(&args.store)?;
+    }
+    for sweep in &args.sweeps {
+        runs.extend(kept_runs::of_sweep(sweep)?);
+    }
+    runs.retain(|run| is_selected(run, args));
+    Ok(runs)
+}
+
+fn is_selected(run: &ListedRun, args: &RunsArgs) -> bool {
+    args.older_than.is_none_or(|age| run.age > age)
+        && args.verdict.is_none_or(|verdict| run.verdict == Some(verdict))
+        && args.system.as_ref().is_none_or(|system| run.test.system == *system)
+}
+
+fn print_data(ListedRun { run_directory, test, verdict, bytes, .. }: &ListedRun) {
+    let (path, TestFile { system, workload, target, seed, started, .. }) =
+        (run_directory.path.display().to_string(), test);
+    terminal::data(|| {
+        json!({"run": path, "verdict": verdict, "system": system, "workload": workload, "target": target, "seed": seed,
+            "started": started, "bytes": bytes})
+    });
+}
+
+fn table(runs: &[ListedRun]) -> String {
+    let mut page = String::new();
+    for run in runs {
+        let (verdict, size, path) = (run.state(), megabytes(run.bytes), run.run_directory.path.display());
+        let TestFile { system, workload, .. } = &run.test;
+        let _ = writeln!(page, "{verdict:10}  {size:>10}  {system:12}  {workload:12}  {path}");
+    }
+    let total = runs.iter().map(|run| run.bytes).sum();
+    let _ = writeln!(page, "{}, {}", count(runs.len()), megabytes(total));
+    page
+}
+
+/// Returns a line for each sweep in the store that has selected runs. There may be thousands of them, so they are not listed.
+fn sweep_table(args: &RunsArgs) -> Result<String, HarnessError> {
+    let mut page = String::new();
+    for sweep in kept_runs::sweeps(&args.store)? {
+        let mut runs = kept_runs::of_sweep(&sweep)?;
+        runs.retain(|run| is_selected(run, args));
+        if !runs.is_empty() {
+            let size = megabytes(runs.iter().map(|run| run.bytes).sum());
+            let _ = writeln!(page, "{size:>22}  {}  {}", sweep.display(), count_states(&runs));
+        }
+    }
+    let title = "\nRuns of sweeps, which `tribunal runs DIR` lists:\n";
+    Ok(if page.is_empty() { page } else { format!("{title}{page}") })
+}
+
+/// Returns the number of runs by verdict as text, such as `17 invalid, 2 unknown`.
+pub fn count_states(runs: &[ListedRun]) -> String {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    runs.iter().for_each(|run| *counts.entry(run.state()).or_default() += 1);
+    let counts: Vec<String> = counts.iter().map(|(state, count)| format!("{count} {state}")).collect();
+    counts.join(", ")
+}
+
+/// Returns a size in megabytes of 1,000,000 bytes as text, such as `1.5 MB`.
+pub fn megabytes(bytes: u64) -> String {
+    format!("{:.1} MB", bytes as f64 / 1e6)
+}
+
+fn count(runs: usize) -> String {
+    if runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") }
+}
+
+/// Deletes these runs, except those that may still be going on.
+fn delete(runs: &[ListedRun]) -> Exit {
+    let (mut exit, mut bytes, mut deleted) = (Exit::Valid, 0, 0);
+    for run in runs {
+        match run.delete() {
+            Ok(()) => {
+                print_data(run);
+                (bytes, deleted) = (bytes + run.bytes, deleted + 1);
+            }
+            Err(error) => exit = terminal::fail(&error, Exit::Harness),
+        }
+    }
+    terminal::print(&format!("deleted {}, {}\n", count(deleted), megabytes(bytes)));
+    exit
+}

@@ -1,0 +1,135 @@
+//! `tribunal shrink`: finds the smallest run that still shows the anomaly of a recorded one.
+
+use super::args::ShrinkArgs;
+use super::exit::Exit;
+use super::recorded::run::RecordedRun;
+use super::terminal::progress::{self, Progress};
+use super::terminal::{self, signals};
+use crate::check::analyze::{self, CheckSpec};
+use crate::explore::shrink::{Limits, Search};
+use crate::run::{Silent, Test};
+use crate::spec::{Target, TestSpec};
+use crate::store::portable::{self, Portable};
+use crate::store::run_directory::RunDirectory;
+use cluster::HarnessError;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns `Exit::Invalid`
+/// for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is `--trust`.
+pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
+    terminal::start_logging();
+    match RecordedRun::open(&args.run, trusted).and_then(|run| Ok((search(args, &run)?, run))) {
+        // The files of an unpacked run are needed until the end.
+        Ok((search, _run)) => run(search).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
+        Err(error) => terminal::fail(&error, Exit::Usage),
+    }
+}
+
+/// Shrinks a run into `store` for at most this time, and prints nothing. Returns what is left, and its portable file.
+pub fn silently(run: &Path, store: PathBuf, time: Duration) -> Option<(String, PathBuf)> {
+    let args = ShrinkArgs { run: run.to_owned(), time_budget: Some(time), tries: None, store };
+    let mut search = search(&args, &RecordedRun::open(run, false).ok()?).ok()?;
+    search.minimize(|_| {}).then_some(())?;
+    let (left, mut result) = (search.best.to_string(), search.finish(&mut Silent).ok()?);
+    result.write().ok()?;
+    Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
+    Some((left, result.run_directory.path.join(portable::FILE)))
+}
+
+fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> {
+    let (history, spec) = (run.history()?, run.args.outline());
+    let analysis = analyze::analyze_history(
+        &history,
+        &CheckSpec::of(&run.test),
+        spec.time_budget,
+        analyze::DEFAULT_MEMORY_LIMIT,
+    )?;
+    let (on, _) = spec.on.clone().resolve()?;
+    let test = Test::from(TestSpec { on, store: args.store.clone(), ..spec });
+    let limits = Limits { time: args.time_budget, tries: args.tries, stop: signals::stop_flag()? };
+    Search::new(test, &run.test, &history, &analysis, limits)
+        .map_err(|why| HarnessError::new(format!("shrink {}", args.run.display()), why))
+}
+
+fn run(mut search: Search) -> Result<Exit, HarnessError> {
+    let ((operations, faults), begun) = (search.best.size(), Instant::now());
+    terminal::print(&format!("{}: {operations} operations, {faults} faults\n", search.anomaly()));
+    let is_reproduced = search.minimize(progress::show);
+    progress::show("");
+    if !is_reproduced {
+        terminal::warn(&search.why_not_reproduced());
+        return Ok(search.last_error.map_or(Exit::Unknown, |error| terminal::fail(&error, Exit::Harness)));
+    }
+    let done = match search.is_over() {
+        true if search.is_interrupted() => " (interrupted)",
+        true => " (stopped before the end)",
+        false => "",
+    };
+    let seconds = begun.elapsed().as_secs_f64();
+    terminal::print(&format!("left after {} runs in {seconds:.0} s{done}: {}\n", search.runs, search.best));
+    publish(search)
+}
+
+/// Prints the smallest run and packs it into one file.
+fn publish(search: Search) -> Result<Exit, HarnessError> {
+    let mut progress = Progress::new(search.best.time, true);
+    let result = search.finish(&mut progress)?;
+    let (directory, TestSpec { system, on, .. }) = (result.run_directory.clone(), result.test.spec.clone());
+    let exit = super::test::publish(result, false);
+    Ok(pack(&directory, &system, &on)
+        .map_or_else(|error| exit.combine(terminal::fail(&error, Exit::Harness)), |()| exit))
+}
+
+/// Writes a run into one file, or prints why that would be of no use.
+fn pack(run: &RunDirectory, system: &str, on: &Target) -> Result<(), HarnessError> {
+    if let Some(why) = portable::obstacle(on) {
+        terminal::warn(&format!("no {} was written: {why}; share the run directory instead", portable::FILE));
+        return Ok(());
+    }
+    let own = Portable::write(run, system)?.files_of_user().join(", ");
+    terminal::print(&format!(
+        "portable:   {} (tribunal replay FILE)\n",
+        run.path.join(portable::FILE).display()
+    ));
+    if !own.is_empty() {
+        terminal::print(&format!(
+            "            (contains {own}; other programs of the system must be installed)\n"
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicBool;
+
+    /// Prepares the search for the smallest run with a stale read that was recorded in the simulator.
+    fn prepared(store: &Path) -> Search {
+        let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1/invalid");
+        let args = ShrinkArgs { run, time_budget: None, tries: None, store: store.to_owned() };
+        search(&args, &RecordedRun::open(&args.run, false).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn an_interrupted_search_does_not_say_that_the_anomaly_is_gone() {
+        let store = tempfile::tempdir().unwrap();
+        let mut search = prepared(store.path());
+        assert!(search.why_not_reproduced().contains("did not lead to the anomaly again in 0 runs"));
+        search.stop = Arc::new(AtomicBool::new(true));
+        assert!(search.why_not_reproduced().starts_with("interrupted before"));
+        assert_eq!(run(search).unwrap(), Exit::Unknown);
+    }
+
+    #[test]
+    fn the_smallest_run_is_printed_and_packed_even_if_no_link_can_point_to_it() {
+        let store = tempfile::tempdir().unwrap();
+        fs::create_dir(store.path().join("latest")).unwrap();
+        publish(prepared(store.path())).unwrap();
+        let runs = crate::store::runs::all(store.path()).unwrap();
+        assert!(runs[0].run_directory.path.join("bug.tribunal").is_file());
+    }
+}

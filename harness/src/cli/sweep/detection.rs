@@ -1,0 +1,177 @@
+//! How many seeds it took until each known bug was found.
+
+use super::results::{TestLine, bug_and_others, combination};
+use crate::spec::command::quote_for_shell;
+use protocols::Bug;
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+/// The search for one bug: the runs of a system with the bug, in the order of their seeds.
+#[derive(Debug, Default, PartialEq)]
+struct Search {
+    /// The number of runs with a verdict.
+    runs: usize,
+    /// The number of runs without a verdict, because the harness failed. They say nothing about the bug.
+    errors: usize,
+    /// The number of runs from each find to the next one, the first counted from the beginning.
+    finds: Vec<usize>,
+    /// The number of runs after the last find.
+    since: usize,
+    /// The first anomaly, with its checker.
+    anomaly: String,
+}
+
+/// Returns a table of the bugs that were enabled in a sweep, with the number of seeds until each was found; empty if there
+/// was none.
+pub fn table(results: &[TestLine]) -> String {
+    let searches = searches(results);
+    if searches.is_empty() {
+        return String::new();
+    }
+    let found = searches.values().filter(|search| !search.finds.is_empty()).count();
+    let mut page =
+        format!("\n{found} of {} bugs were found. Seeds until each was found:\n\n", searches.len());
+    let _ = writeln!(page, "| Bug | Test | Found | Median | Worst | First anomaly |");
+    let _ = writeln!(page, "|---|---|---|---|---|---|");
+    for ((_, bug, options), search) in &searches {
+        let median = search.median().map_or_else(|| format!("> {}", search.since), |seeds| seeds.to_string());
+        let (found, worst, anomaly) = (search.found(), search.worst(), &search.anomaly);
+        let _ = writeln!(page, "| {bug} | {options} | {found} | {median} | {worst} | {anomaly} |");
+    }
+    page
+}
+
+/// Returns the searches by the place of the bug in the catalogue, its name, and the other options of the test.
+fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
+    let mut lines: Vec<(u64, &TestLine)> =
+        results.iter().filter_map(|line| Some((seed(line)?, line))).collect();
+    lines.sort_by_key(|(seed, _)| *seed);
+    let mut searches: BTreeMap<_, Search> = BTreeMap::new();
+    for (_, line) in lines {
+        let Some((bug, options)) = bug_and_options(&line.test) else { continue };
+        let place = Bug::ALL.iter().position(|known| known.name() == bug).unwrap_or(usize::MAX);
+        searches.entry((place, bug, options)).or_default().add(line);
+    }
+    searches
+}
+
+fn seed(line: &TestLine) -> Option<u64> {
+    line.test.last()?.parse().ok()
+}
+
+/// Returns the bug that is enabled in a test, and the system with the options that are no default of sweeps.
+fn bug_and_options(test: &[String]) -> Option<(String, String)> {
+    let (bug, arguments) = bug_and_others(combination(test));
+    let (mut words, mut others) = (arguments.into_iter().skip(1), Vec::new());
+    while let Some(word) = words.next() {
+        if word == "--on" {
+            words.next();
+        } else if word != "--black-box" && !word.starts_with("--on=") {
+            others.push(word);
+        }
+    }
+    Some((bug?, quote_for_shell(&others)))
+}
+
+impl Search {
+    fn add(&mut self, line: &TestLine) {
+        if line.is_error() {
+            self.errors += 1;
+            return;
+        }
+        self.runs += 1;
+        self.since += 1;
+        if line.verdict == "invalid" {
+            if self.finds.is_empty() {
+                self.anomaly.clone_from(&line.what);
+            }
+            self.finds.push(std::mem::take(&mut self.since));
+        }
+    }
+
+    /// Returns the number of finds and of runs as text, such as `3 of 20`, and the number of errors if there were any.
+    fn found(&self) -> String {
+        let errors = if self.errors == 0 { String::new() } else { format!(" ({} errors)", self.errors) };
+        format!("{} of {}{errors}", self.finds.len(), self.runs)
+    }
+
+    /// Returns the median number of seeds until a find; `None` if there was none.
+    fn median(&self) -> Option<usize> {
+        let mut finds = self.finds.clone();
+        finds.sort_unstable();
+        finds.get(finds.len() / 2).copied()
+    }
+
+    /// Returns the largest number of seeds without a find, the last one included.
+    fn worst(&self) -> String {
+        match self.finds.iter().max() {
+            Some(worst) if *worst >= self.since => worst.to_string(),
+            _ => format!("> {}", self.since),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(bug: &str, seed: u32, verdict: &str) -> TestLine {
+        TestLine {
+            test: ["test", "raft", "--on", "sim", "--bug", bug, "--swarm", "--seed", &seed.to_string()]
+                .map(str::to_owned)
+                .to_vec(),
+            verdict: verdict.to_owned(),
+            what: format!("linearizable: {seed}"),
+            run: None,
+            seconds: 0.1,
+        }
+    }
+
+    #[test]
+    fn seeds_are_counted_from_one_find_to_the_next() {
+        let mut results: Vec<TestLine> = (1..=20)
+            .map(|seed| {
+                line("double-vote", seed, if [3, 4, 11].contains(&seed) { "invalid" } else { "valid" })
+            })
+            .collect();
+        // Threads finish in any order.
+        results.reverse();
+        results.extend((1..=7).map(|seed| line("vote-not-persisted", seed, "unknown")));
+        let table = table(&results);
+        let rows: Vec<&str> = table.lines().skip(5).collect();
+        assert_eq!(
+            rows,
+            [
+                "| vote-not-persisted | raft --swarm | 0 of 7 | > 7 | > 7 |  |",
+                "| double-vote | raft --swarm | 3 of 20 | 3 | > 9 | linearizable: 3 |"
+            ]
+        );
+        assert!(table.starts_with("\n1 of 2 bugs"), "{table}");
+        assert_eq!(super::table(&[]), "");
+    }
+
+    #[test]
+    fn options_with_an_equals_sign_are_the_same_options() {
+        let mut joined = line("double-vote", 1, "invalid");
+        let separate = table(std::slice::from_ref(&joined));
+        joined.test.splice(2..6, ["--on=sim", "--bug=double-vote"].map(str::to_owned));
+        assert_eq!(table(&[joined]), separate);
+        assert!(separate.contains("| double-vote | raft --swarm | 1 of 1 |"), "{separate}");
+    }
+
+    #[test]
+    fn a_run_that_failed_is_no_seed_without_a_find() {
+        let verdicts = ["error", "valid", "error", "error", "invalid", "error"];
+        let found = (1..).zip(verdicts).map(|(seed, verdict)| line("double-vote", seed, verdict));
+        let failed = (1..=3).map(|seed| line("vote-not-persisted", seed, "error"));
+        let table = table(&found.chain(failed).collect::<Vec<_>>());
+        let rows: Vec<&str> = table.lines().skip(5).collect();
+        assert_eq!(
+            rows,
+            [
+                "| vote-not-persisted | raft --swarm | 0 of 0 (3 errors) | > 0 | > 0 |  |",
+                "| double-vote | raft --swarm | 1 of 2 (4 errors) | 2 | 2 | linearizable: 5 |"
+            ]
+        );
+    }
+}

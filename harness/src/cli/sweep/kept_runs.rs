@@ -1,0 +1,41 @@
+//! The runs that sweeps have kept: those of tests that were not valid, and the smallest one with each anomaly.
+
+use super::read_plan;
+use crate::store::runs::{self, ListedRun};
+use cluster::HarnessError;
+use std::path::{Path, PathBuf};
+
+/// The directory in that of a sweep that has a store for each test.
+pub const TESTS: &str = "runs";
+/// The directory in that of a sweep that is the store of the smallest runs.
+pub const SMALLEST: &str = "smallest";
+
+/// Returns the directories of all sweeps in the directory `store`, the newest first.
+///
+/// # Errors
+/// If the directory cannot be read.
+pub fn sweeps(store: &Path) -> Result<Vec<PathBuf>, HarnessError> {
+    let mut sweeps = runs::directories(store)?;
+    sweeps.retain(|directory| read_plan(directory).is_ok());
+    // Their names contain the time.
+    sweeps.sort();
+    sweeps.reverse();
+    Ok(sweeps)
+}
+
+/// Returns the runs that the sweep in this directory has kept, the newest first.
+///
+/// # Errors
+/// If it is not the directory of a sweep, or cannot be read.
+pub fn of_sweep(sweep: &Path) -> Result<Vec<ListedRun>, HarnessError> {
+    read_plan(sweep)?;
+    let mut stores = runs::directories(&sweep.join(TESTS))?;
+    stores.push(sweep.join(SMALLEST));
+    let mut kept = Vec::new();
+    for store in stores {
+        let found = runs::all(&store)?.into_iter();
+        kept.extend(found.map(|run| ListedRun { store: sweep.to_owned(), ..run }));
+    }
+    runs::sort(&mut kept);
+    Ok(kept)
+}

@@ -1,0 +1,617 @@
+//! `tribunal sweep`: runs many tests and groups their anomalies.
+//!
+//! Each test is a process of its own with its own store, so that one that crashes or is killed does not affect others.
+//! Simulated tests run in this process and without files first, which takes a fraction of the time; only those that are not valid need a
+//! process and a run directory. The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the
+//! tests that have none, or only an error.
+
+mod detection;
+pub mod kept_runs;
+mod plan;
+mod results;
+
+use crate::cli::args::{MergeArgs, SweepArgs, Target, TestArgs};
+use crate::cli::exit::Exit;
+use crate::cli::recorded::trust;
+use crate::cli::shrink;
+use crate::cli::terminal;
+use crate::cli::terminal::github;
+use crate::cli::terminal::progress;
+use crate::cli::terminal::signals;
+use crate::run::{Simulated, Test};
+use crate::spec::passwords;
+use crate::store::run_directory::create_numbered;
+use crate::store::runs;
+use crate::store::seal::seal;
+use checkers::Verdict;
+use cluster::HarnessError;
+use plan::SweepPlan;
+use results::{ResultsFile, TestLine};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fs;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The name of the file with the plan of a sweep.
+const PLAN: &str = "sweep.json";
+/// The name of the file that shows that the sweep was created in its directory.
+const SEAL: &str = "seal";
+/// The largest number of groups whose first run is shrunk.
+const MAX_SHRUNK: usize = 12;
+/// The time limit for shrinking one of them.
+const SHRINK_TIME: Duration = Duration::from_secs(10);
+
+/// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last one, at best
+/// `Exit::Unknown`. `trusted` is `--trust`.
+pub fn sweep(args: &SweepArgs, trusted: bool) -> Exit {
+    terminal::start_logging();
+    let confirmed = args.resume.as_ref().map_or(Ok(()), |directory| confirm(directory, trusted));
+    match confirmed.and_then(|()| prepare(args)) {
+        Ok(sweep) => sweep.run(args).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
+        Err(error) => terminal::fail(&error, Exit::Usage),
+    }
+}
+
+/// Prints the results of all shards of a sweep together: the parts of its tests that ran on different machines (`--shard`).
+/// Returns the exit code of the worst test; a test without a result counts as `Exit::Unknown`.
+pub fn merge(args: &MergeArgs) -> Exit {
+    terminal::start_logging();
+    match merged(&args.sweeps) {
+        Ok((results, missing)) => {
+            publish(&results, &BTreeMap::new());
+            if missing > 0 {
+                terminal::warn(&format!(
+                    "{missing} tests have no result; continue their sweeps with `tribunal sweep --resume DIR`"
+                ));
+            }
+            results::exit(&results).combine(if missing > 0 { Exit::Unknown } else { Exit::Valid })
+        }
+        Err(error) => terminal::fail(&error, Exit::Usage),
+    }
+}
+
+/// Prints the results, also where GitHub Actions shows them.
+fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
+    let page = results::summary(results, smallest) + &detection::table(results);
+    terminal::print(&page);
+    results.iter().for_each(|line| {
+        terminal::data(|| {
+            serde_json::to_value(line).unwrap_or_else(|error| json!({"error": error.to_string()}))
+        })
+    });
+    let titles =
+        results::groups(results).into_iter().map(|(name, runs)| (name, results::reproduce_command(&runs)));
+    github::publish_groups(titles, &page);
+}
+
+/// Returns the results of these sweeps, each test once, and the number of tests without one. Of several verdicts of a test, the
+/// worst one counts; an error counts only if there is no verdict.
+fn merged(sweeps: &[PathBuf]) -> Result<(Vec<TestLine>, usize), HarnessError> {
+    let plans = sweeps.iter().map(|sweep| read_plan(sweep)).collect::<Result<Vec<_>, _>>()?;
+    if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| plan.suite != plans[0].suite) {
+        let (first, other) = (sweeps[0].display(), other.display());
+        let why = format!("{first} and {other} are parts of different sweeps");
+        return Err(HarnessError::new("merge these results", why));
+    }
+    let whole = SweepPlan { shard: (0, 1), ..plans[0].clone() };
+    let wanted: BTreeSet<Vec<String>> = whole.tests()?.into_iter().collect();
+    let all = sweeps.iter().map(|sweep| results::read(sweep)).collect::<Result<Vec<_>, _>>()?;
+    let mut results: BTreeMap<Vec<String>, TestLine> = BTreeMap::new();
+    let mut differ = false;
+    for line in all.into_iter().flatten().filter(|line| wanted.contains(&line.test)) {
+        if let Some(other) = results.get(&line.test).filter(|other| !other.is_error()) {
+            differ |= !line.is_error() && other.exit() != line.exit();
+            // The other one is at least as bad.
+            if line.is_error() || other.exit().combine(line.exit()) == other.exit() {
+                continue;
+            }
+        }
+        results.insert(line.test.clone(), line);
+    }
+    if differ {
+        terminal::warn(
+            "some tests have different results in these directories, and the worst one counts; leave out those of \
+             earlier sweeps",
+        );
+    }
+    // Tests that were left out because of --max-anomalies are not missing.
+    let max_anomalies = plans[0].max_anomalies.unwrap_or(u32::MAX);
+    let mut anomalies: BTreeMap<&[String], u32> = BTreeMap::new();
+    for line in results.values().filter(|line| line.verdict == "invalid") {
+        *anomalies.entry(results::combination(&line.test)).or_default() += 1;
+    }
+    let is_missing = |test: &&Vec<String>| {
+        !results.contains_key(*test)
+            && anomalies.get(results::combination(test)).is_none_or(|count| *count < max_anomalies)
+    };
+    let missing = wanted.iter().filter(is_missing).count();
+    Ok((results.into_values().collect(), missing))
+}
+
+fn read_plan(sweep: &Path) -> Result<SweepPlan, HarnessError> {
+    let path = sweep.join(PLAN);
+    let failed = |why: String| {
+        HarnessError::new(format!("read {}", path.display()), why)
+            .advise("Name a directory that `tribunal sweep` created.")
+    };
+    let bytes = fs::read(&path).map_err(|error| failed(error.to_string()))?;
+    serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))
+}
+
+/// Gets the user's consent to the programs that a sweep names, unless it was created in its directory.
+fn confirm(sweep: &Path, trusted: bool) -> Result<(), HarnessError> {
+    let plan = read_plan(sweep)?;
+    let read = |name| fs::read_to_string(sweep.join(name)).unwrap_or_default();
+    if read(SEAL) == seal(sweep, &read(PLAN)) {
+        return Ok(());
+    }
+    let doing = format!("continue the sweep in {}", sweep.display());
+    trust::confirm(&doing, &plan.combinations()?, sweep, trusted)
+}
+
+/// A sweep whose tests may have run in part.
+struct Sweep {
+    directory: PathBuf,
+    file: ResultsFile,
+    /// The tests without a verdict, with their numbers.
+    left: VecDeque<(usize, Vec<String>)>,
+    /// Whether tests do not affect each other, because each has a simulator or a virtual machine of its own.
+    isolated: bool,
+    /// The number of anomalies after which a combination is tested with no further seed.
+    max_anomalies: u32,
+}
+
+fn prepare(args: &SweepArgs) -> Result<Sweep, HarnessError> {
+    let plan = args.resume.as_ref().map_or_else(|| SweepPlan::of(args), |directory| read_plan(directory))?;
+    let tests = plan.tests()?;
+    let directory = match &args.resume {
+        Some(directory) => directory.clone(),
+        None => {
+            let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
+            create(&args.store, &started, &plan)?
+        }
+    };
+    let file = ResultsFile::open(&directory)?;
+    let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
+    let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
+    let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
+    let isolated = tests.iter().all(|test| is_on(test, "sim") || is_on(test, "vm"));
+    let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
+    let left = tests.into_iter().enumerate().filter(is_left).collect();
+    Ok(Sweep { directory, file, left, isolated, max_anomalies })
+}
+
+/// Returns whether a test has the option `--on` with this target.
+fn is_on(test: &[String], target: &str) -> bool {
+    test.contains(&format!("--on={target}")) || test.windows(2).any(|pair| pair == ["--on", target])
+}
+
+/// Creates the directory of a sweep that began at this time.
+fn create(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, HarnessError> {
+    // Machines start their parts at the same time, and their directories may be collected in one later.
+    let name = match plan.shard {
+        (_, 1) => format!("sweep-{started}"),
+        (part, parts) => format!("sweep-{started}-{}of{parts}", part + 1),
+    };
+    let failed =
+        |error: std::io::Error| HarnessError::new(format!("create a sweep in {}", store.display()), error);
+    fs::create_dir_all(store).map_err(failed)?;
+    let directory = create_numbered(store, &name).map_err(failed)?;
+    let text =
+        serde_json::to_string_pretty(&plan.without_passwords()).map_err(|error| failed(error.into()))?;
+    fs::write(directory.join(SEAL), seal(&directory, &text)).map_err(failed)?;
+    fs::write(directory.join(PLAN), text).map_err(failed)?;
+    Ok(directory)
+}
+
+/// What the threads of a sweep share.
+struct Shared {
+    left: VecDeque<(usize, Vec<String>)>,
+    done: usize,
+    invalid: usize,
+    /// The number of anomalies of each combination, which is a test without its seed.
+    anomalies: BTreeMap<Vec<String>, u32>,
+    /// Ends the sweep.
+    failure: Option<HarnessError>,
+}
+
+impl Shared {
+    /// Counts the result of a test.
+    fn count(&mut self, line: &TestLine) {
+        if line.verdict == "invalid" {
+            *self.anomalies.entry(results::combination(&line.test).to_vec()).or_default() += 1;
+        }
+    }
+
+    /// Takes the next test whose combination has fewer anomalies than `max_anomalies`.
+    fn next(&mut self, max_anomalies: u32) -> Option<(usize, Vec<String>)> {
+        loop {
+            let (number, test) = self.left.pop_front()?;
+            let shown = passwords::hide(&test);
+            let anomalies = self.anomalies.get(results::combination(&shown)).copied().unwrap_or(0);
+            if anomalies < max_anomalies {
+                return Some((number, test));
+            }
+        }
+    }
+}
+
+impl Sweep {
+    fn run(self, args: &SweepArgs) -> Result<Exit, HarnessError> {
+        let stop = signals::stop_flag()?;
+        let (total, begun) = (self.left.len(), Instant::now());
+        terminal::print(&format!("{total} tests, results in {}\n", self.directory.display()));
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let threads = args.jobs.map_or(if self.isolated { processors } else { 1 }, usize::from);
+        let mut shared = Shared {
+            left: self.left.clone(),
+            done: 0,
+            invalid: 0,
+            anomalies: BTreeMap::new(),
+            failure: None,
+        };
+        results::read(&self.directory)?.iter().for_each(|line| shared.count(line));
+        let shared = Mutex::new(shared);
+        thread::scope(|scope| {
+            for _ in 0..threads.min(total) {
+                scope.spawn(|| self.work(args, &shared, &stop, begun, total));
+            }
+        });
+        progress::show("");
+        let Shared { left, failure, .. } = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let results = results::read(&self.directory)?;
+        let failure = match failure {
+            Some(failure) if results.is_empty() => return Err(failure),
+            failure => failure,
+        };
+        let is_stopped = stop.load(Ordering::Relaxed);
+        let (smallest, not_shrunk) = match args.no_shrink || failure.is_some() {
+            true => (BTreeMap::new(), 0),
+            false => self.shrink(&results, &stop),
+        };
+        publish(&results, &smallest);
+        let missing = match (left.len(), not_shrunk) {
+            (0, 0) => None,
+            (0, anomalies) => Some(format!("{anomalies} anomalies were not shrunk to the end")),
+            (tests, _) => Some(format!("{tests} tests were not run")),
+        };
+        if let Some(missing) = missing {
+            terminal::warn(&format!("{missing}; continue with --resume {}", self.directory.display()));
+        }
+        // Limits such as --time-budget leave out tests on purpose, a signal does not.
+        let rest = if is_stopped && !left.is_empty() { Exit::Unknown } else { Exit::Valid };
+        // An anomaly counts even if a later test could not be run.
+        let exit = results::exit(&results).combine(rest);
+        Ok(failure.map_or(exit, |failure| exit.combine(terminal::fail(&failure, Exit::Harness))))
+    }
+
+    /// Runs tests until none is left.
+    fn work(
+        &self,
+        args: &SweepArgs,
+        shared: &Mutex<Shared>,
+        stop: &AtomicBool,
+        begun: Instant,
+        total: usize,
+    ) {
+        let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+        loop {
+            let mut state = lock();
+            let is_over = stop.load(Ordering::Relaxed)
+                || state.failure.is_some()
+                || args.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
+                || args.fail_fast && state.invalid > 0;
+            let next = if is_over { None } else { state.next(self.max_anomalies) };
+            let Some((number, test)) = next else { return };
+            drop(state);
+            let result = self.test(number, &test, stop);
+            let mut state = lock();
+            self.finish(&mut state, (number, test), result, stop.load(Ordering::Relaxed));
+            let rate = state.done as f64 / begun.elapsed().as_secs_f64();
+            let (done, invalid) = (state.done, state.invalid);
+            progress::show(&format!("{done} of {total} tests, {invalid} invalid, {rate:.1}/s"));
+        }
+    }
+
+    /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether a signal has
+    /// ended the sweep.
+    fn finish(
+        &self,
+        state: &mut Shared,
+        test: (usize, Vec<String>),
+        result: Result<TestLine, HarnessError>,
+        is_stopped: bool,
+    ) {
+        match result {
+            // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat an anomaly.
+            Ok(line) if is_stopped && line.verdict != "invalid" => state.left.push_back(test),
+            Ok(line) => {
+                state.done += 1;
+                state.invalid += usize::from(line.verdict == "invalid");
+                state.count(&line);
+                let written = self.file.add(&line);
+                state.failure = state.failure.take().or(written.err());
+            }
+            Err(error) => {
+                state.left.push_back(test);
+                state.failure = state.failure.take().or(Some(error));
+            }
+        }
+    }
+
+    /// Runs one test in its own store, which is deleted if the verdict is valid.
+    fn test(&self, number: usize, test: &[String], stop: &AtomicBool) -> Result<TestLine, HarnessError> {
+        let store = self.directory.join(kept_runs::TESTS).join((number + 1).to_string());
+        let begun = Instant::now();
+        // An earlier attempt may have been killed.
+        let _ = fs::remove_dir_all(&store);
+        let shown = passwords::hide(test);
+        let is_valid = match simulate(test, &store) {
+            // No process repeats the test after Ctrl-C, so what it has recorded is kept.
+            Some((test, result)) if stop.load(Ordering::Relaxed) && result.verdict == Verdict::Invalid => {
+                let (run, seconds) = (keep(&test, &result)?, begun.elapsed().as_secs_f64());
+                let (verdict, what) = (Verdict::Invalid.to_string(), reason(&run, Verdict::Invalid));
+                return Ok(TestLine { test: shown, verdict, what, run: Some(run), seconds });
+            }
+            Some((_, result)) => result.verdict == Verdict::Valid && result.failure.is_none(),
+            None => false,
+        };
+        // After Ctrl-C no other result is used.
+        if is_valid || stop.load(Ordering::Relaxed) {
+            let (verdict, what) = ("valid".to_owned(), String::new());
+            let seconds = begun.elapsed().as_secs_f64();
+            return Ok(TestLine { test: shown, verdict, what, run: None, seconds });
+        }
+        let output = tribunal(test, &store, stop)?;
+        let failed = |why: &str| HarnessError::new(format!("run `tribunal {}`", shown.join(" ")), why);
+        let errors = String::from_utf8_lossy(&output.stderr);
+        if output.status.code() == Some(254) {
+            return Err(failed(errors.trim().trim_start_matches("tribunal: ")));
+        }
+        let run = runs::all(&store).ok().and_then(|runs| runs.into_iter().next());
+        let verdict = run.as_ref().and_then(|run| run.verdict);
+        let (verdict, what) = match (output.status.code(), verdict) {
+            (Some(0..=2), Some(verdict)) => {
+                let what =
+                    run.as_ref().map(|run| reason(&run.run_directory.path, verdict)).unwrap_or_default();
+                (verdict.to_string(), what)
+            }
+            _ => ("error".to_owned(), last_error(&errors).to_owned()),
+        };
+        let run = run.map(|run| run.run_directory.path).filter(|_| verdict != "valid");
+        if verdict == "valid" {
+            let _ = fs::remove_dir_all(&store);
+        }
+        Ok(TestLine { test: shown, verdict, what, run, seconds: begun.elapsed().as_secs_f64() })
+    }
+
+    /// Shrinks the first simulated run of each group until `stop` becomes true. Returns the results by the names of the groups,
+    /// and the number of groups that were not shrunk to the end.
+    fn shrink(&self, results: &[TestLine], stop: &AtomicBool) -> (BTreeMap<String, String>, usize) {
+        let (mut smallest, mut not_shrunk) = (BTreeMap::new(), 0);
+        for (name, line) in simulated_anomalies(results).into_iter().take(MAX_SHRUNK) {
+            if !stop.load(Ordering::Relaxed) {
+                progress::show(&format!("shrinking {name}"));
+                if let Some(found) = line.run.as_ref().and_then(|run| self.shrink_run(run)) {
+                    smallest.insert(name, found);
+                }
+            }
+            // The signal also ends the search in progress.
+            not_shrunk += usize::from(stop.load(Ordering::Relaxed));
+        }
+        progress::show("");
+        (smallest, not_shrunk)
+    }
+
+    /// Searches for the smallest run with the anomaly of this run, and describes it; `None` if there is no result.
+    fn shrink_run(&self, run: &Path) -> Option<String> {
+        let store = self.directory.join(kept_runs::SMALLEST);
+        let (left, file) = catch_unwind(|| shrink::silently(run, store, SHRINK_TIME)).ok()??;
+        Some(format!("{left}; {}", file.display()))
+    }
+}
+
+/// Returns the name of each group of anomalies with its first simulated test. Groups without one are left out.
+fn simulated_anomalies(results: &[TestLine]) -> Vec<(String, &TestLine)> {
+    let groups = results::groups(results).into_iter().filter(|(name, _)| name.starts_with("invalid"));
+    let first = groups.filter_map(|(name, lines)| {
+        let simulated = lines.into_iter().find(|line| is_on(&line.test, "sim"))?;
+        Some((name, simulated))
+    });
+    first.collect()
+}
+
+/// Runs a test in this process, if it is a simulated one. Returns `None` for others, and after an error or a panic: a process
+/// that repeats the test finds out why.
+fn simulate(test: &[String], store: &Path) -> Option<(Test, Simulated)> {
+    let args = TestArgs::parse(test).ok().filter(|args| args.on == Target::Sim)?;
+    let test = Test::from(args.spec().ok()?).with(|spec| store.clone_into(&mut spec.store));
+    let stop = signals::stop_flag().ok()?;
+    let result = catch_unwind(AssertUnwindSafe(|| test.simulate(&stop))).ok()?.ok()?;
+    Some((test, result))
+}
+
+/// Writes a simulated run into a run directory, and returns that.
+fn keep(test: &Test, simulated: &Simulated) -> Result<PathBuf, HarnessError> {
+    let mut result = test.prepare()?.adopt(&simulated.history)?;
+    if let Err(error) = result.write() {
+        terminal::warn(&error.to_string());
+    }
+    Ok(result.run_directory.path)
+}
+
+/// Runs this program with these arguments, and ends it early when `stop` becomes true.
+fn tribunal(words: &[String], store: &Path, stop: &AtomicBool) -> Result<Output, HarnessError> {
+    let failed = |error: std::io::Error| HarnessError::new("start another process of Tribunal", error);
+    let mut command = Command::new(std::env::current_exe().map_err(failed)?);
+    command.args(words).arg("--store").arg(store);
+    // The user may have given it too, and it is refused twice.
+    let is_quiet = words.iter().any(|word| word == "--quiet" || word == "-q");
+    if !is_quiet {
+        command.arg("--quiet");
+    }
+    // Groups of anomalies become annotations, not runs.
+    command.env_remove("GITHUB_ACTIONS");
+    signals::run_until_stopped(&mut command, stop).map_err(failed)
+}
+
+/// Returns the error that ended a test, from its error output. Warnings and less serious errors may precede it, and advice may
+/// follow.
+fn last_error(output: &str) -> &str {
+    let is_error = |line: &&str| line.starts_with("tribunal: cannot ") || line.contains(" panicked at ");
+    let error = output.lines().rfind(is_error).or_else(|| output.lines().next());
+    error.map_or("it ended without a message", |line| line.trim_start_matches("tribunal: "))
+}
+
+/// Returns the checker that decided the verdict of a run, with its first anomaly or its reason.
+fn reason(run: &Path, verdict: Verdict) -> String {
+    let text = fs::read(run.join("verdict.json")).unwrap_or_default();
+    let json: Value = serde_json::from_slice(&text).unwrap_or_default();
+    let reports = json["reports"].as_array().cloned().unwrap_or_default();
+    let decided = reports.iter().find(|report| report["verdict"] == verdict.to_string().as_str());
+    let decided = decided.filter(|_| verdict != Verdict::Valid);
+    decided.map_or_else(String::new, |report| {
+        let what = report["anomalies"][0]["name"].as_str().or(report["summary"].as_str()).unwrap_or_default();
+        format!("{}: {what}", report["checker"].as_str().unwrap_or_default())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{Args, Command as Subcommand};
+    use clap::Parser;
+
+    /// Returns the plan of one part of a sweep over four seeds.
+    fn plan(part: u64, parts: u64) -> SweepPlan {
+        let suite = json!({"seeds": "4", "test": [{"systems": ["raft"]}]});
+        serde_json::from_value(json!({"suite": suite, "shard": [part, parts]})).unwrap()
+    }
+
+    #[test]
+    fn sweeps_that_begin_in_the_same_millisecond_have_directories_of_their_own() {
+        let store = tempfile::tempdir().unwrap();
+        let names = [(0, 2), (1, 2), (0, 1), (0, 1)].map(|(part, parts)| {
+            let directory = create(store.path(), "20260314T092653.589", &plan(part, parts)).unwrap();
+            assert!(directory.join(PLAN).is_file());
+            directory.file_name().unwrap().to_string_lossy().into_owned()
+        });
+        let ends = names.each_ref().map(|name| name.trim_start_matches("sweep-20260314T092653.589"));
+        assert_eq!(ends, ["-1of2", "-2of2", "", "-2"]);
+    }
+
+    #[test]
+    fn the_worst_verdict_of_a_test_counts_and_an_error_only_without_a_verdict() {
+        let store = tempfile::tempdir().unwrap();
+        let sweep_with = |verdict: &str| {
+            let directory = create(store.path(), "20260314T092653.589", &plan(0, 1)).unwrap();
+            let test = plan(0, 1).tests().unwrap().swap_remove(0);
+            let (verdict, what) = (verdict.to_owned(), String::new());
+            let line = TestLine { test, verdict, what, run: None, seconds: 0.1 };
+            ResultsFile::open(&directory).unwrap().add(&line).unwrap();
+            directory
+        };
+        for (verdicts, exit) in [
+            (&["valid", "invalid", "unknown"][..], Exit::Invalid),
+            (&["error", "valid"], Exit::Valid),
+            (&["unknown", "error"], Exit::Unknown),
+            (&["error", "error"], Exit::Harness),
+        ] {
+            let sweeps: Vec<PathBuf> = verdicts.iter().map(|verdict| sweep_with(verdict)).collect();
+            let (results, missing) = merged(&sweeps).unwrap();
+            assert_eq!((results.len(), missing, results::exit(&results)), (1, 3, exit), "{verdicts:?}");
+        }
+    }
+
+    #[test]
+    fn an_anomaly_that_real_processes_had_too_is_shrunk_in_the_simulator() {
+        let line = |target: &str| TestLine {
+            test: ["test", "raft", "--on", target, "--seed", "1"].map(str::to_owned).to_vec(),
+            verdict: "invalid".to_owned(),
+            what: "linearizable: stale read".to_owned(),
+            run: None,
+            seconds: 0.1,
+        };
+        let results = [line("local"), line("sim")];
+        let shrunk: Vec<&TestLine> =
+            simulated_anomalies(&results).into_iter().map(|(_, line)| line).collect();
+        assert_eq!(shrunk, [&results[1]]);
+        assert!(simulated_anomalies(&results[..1]).is_empty());
+    }
+
+    #[test]
+    fn a_test_that_ended_with_an_error_runs_again_and_its_later_result_counts() {
+        let store = tempfile::tempdir().unwrap();
+        let directory = create(store.path(), "20260314T092653.589", &plan(0, 1)).unwrap();
+        let add = |number: usize, verdict: &str| {
+            let test = plan(0, 1).tests().unwrap().swap_remove(number);
+            let (verdict, what) = (verdict.to_owned(), String::new());
+            let line = TestLine { test, verdict, what, run: None, seconds: 0.1 };
+            ResultsFile::open(&directory).unwrap().add(&line).unwrap();
+        };
+        let left = || {
+            let words = ["tribunal", "sweep", "--resume", directory.to_str().unwrap()];
+            let Subcommand::Sweep(args) = Args::try_parse_from(words).unwrap().command else {
+                unreachable!()
+            };
+            prepare(&args).unwrap().left.into_iter().map(|(number, _)| number).collect::<Vec<_>>()
+        };
+        add(0, "valid");
+        add(1, "error");
+        assert_eq!(left(), [1, 2, 3]);
+        add(1, "unknown");
+        assert_eq!(left(), [2, 3]);
+        let (results, missing) = merged(std::slice::from_ref(&directory)).unwrap();
+        assert_eq!((results.len(), missing, results::exit(&results)), (2, 2, Exit::Unknown));
+    }
+
+    #[test]
+    fn an_anomaly_that_a_test_had_shown_before_a_signal_is_kept() {
+        let store = tempfile::tempdir().unwrap();
+        let place = store.path().to_str().unwrap();
+        let words = ["tribunal", "sweep", "raft", "--seeds", "8-8", "--store", place];
+        let options = "--bug reads-without-quorum -- --time-limit 60s --nemesis-interval 1s";
+        let words = words.into_iter().chain(options.split_whitespace());
+        let Subcommand::Sweep(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
+        let sweep = prepare(&args).unwrap();
+        let (number, test) = sweep.left[0].clone();
+        let line = sweep.test(number, &test, &AtomicBool::new(true)).unwrap();
+        assert_eq!((line.verdict.as_str(), line.what.as_str()), ("invalid", "linearizable: stale read"));
+        assert!(line.run.as_ref().unwrap().join("history.jsonl").is_file());
+        let (left, anomalies) = (VecDeque::new(), BTreeMap::new());
+        let mut state = Shared { left, done: 0, invalid: 0, anomalies, failure: None };
+        for verdict in ["valid", "unknown", "error", "invalid"] {
+            let line = TestLine { verdict: verdict.to_owned(), ..line.clone() };
+            sweep.finish(&mut state, (number, test.clone()), Ok(line), true);
+        }
+        let kept = results::read(&sweep.directory).unwrap();
+        assert!(kept.len() == 1 && kept[0].verdict == "invalid" && kept[0].run == line.run, "{kept:?}");
+        assert_eq!((state.left.len(), state.invalid), (3, 1), "the others run again");
+    }
+
+    #[test]
+    fn the_reason_of_an_error_is_no_warning() {
+        for (output, reason) in [
+            ("", "it ended without a message"),
+            ("Killed\n", "Killed"),
+            (
+                "tribunal: --rate has no effect with --operations\n2026-03-14T09:26:53Z  WARN live: slow\n\
+                 tribunal: cannot stop node n1: it is gone\n  This does not affect the verdict.\n\
+                 tribunal: cannot start node n2: No such file\n  Install etcd.\n",
+                "cannot start node n2: No such file",
+            ),
+            (
+                "tribunal: cannot point latest to this run: it exists\nthread 'main' panicked at a.rs:1:2:\nno\n",
+                "thread 'main' panicked at a.rs:1:2:",
+            ),
+        ] {
+            assert_eq!(last_error(output), reason);
+        }
+    }
+}

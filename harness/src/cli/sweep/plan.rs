@@ -1,0 +1,368 @@
+//! The tests of a sweep: all combinations of seeds, systems, workloads and bugs, and the part of them for one machine.
+
+use crate::cli::args::typed;
+use crate::cli::args::{SweepArgs, TestArgs};
+use crate::spec::passwords;
+use cluster::HarnessError;
+use history::formats::decode_text;
+use protocols::Bug;
+use protocols::catalog::PROTOCOLS;
+use serde::{Deserialize, Serialize};
+use std::env;
+use std::fs;
+use std::ops::RangeInclusive;
+
+/// The largest number of tests.
+const MAX_TESTS: u64 = 10_000_000;
+
+/// Everything that determines the tests of a sweep, as in `sweep.json`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SweepPlan {
+    /// The combinations of seeds, systems, workloads and bugs.
+    pub suite: Suite,
+    /// The part of the tests that this sweep runs, counted from 0, and the number of parts.
+    pub shard: (u64, u64),
+    /// The number of anomalies after which a combination is tested with no further seed; `None` for no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_anomalies: Option<u32>,
+}
+
+/// The seeds and combinations of tests of a sweep, as in the file of `--suite`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Suite {
+    /// The seeds with which each combination is tested: a range such as `1001-2000`, or a number such as `200` for `1-200`.
+    #[serde(default = "default_seeds")]
+    pub seeds: String,
+    /// The combinations of systems, workloads and bugs.
+    #[serde(rename = "test")]
+    pub tests: Vec<Combination>,
+}
+
+/// A `[[test]]` of a suite file: each of its systems is tested with each workload and each bug.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Combination {
+    /// The names of the systems to test.
+    pub systems: Vec<String>,
+    /// The names of the workloads; if there are none, each system is tested with its default one.
+    #[serde(default)]
+    pub workloads: Vec<String>,
+    /// The known bugs to enable, one at a time; if there are none, correct systems are tested.
+    #[serde(default)]
+    pub bugs: Vec<String>,
+    /// Further options of `tribunal test` for each test.
+    #[serde(default)]
+    pub options: Vec<String>,
+}
+
+/// The value of `--bug` that stands for every known bug.
+const ALL_BUGS: &str = "all";
+
+fn default_seeds() -> String {
+    "100".to_owned()
+}
+
+impl SweepPlan {
+    /// Creates the plan from the command line, and from the suite file if one is given.
+    ///
+    /// # Errors
+    /// If the file cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an option.
+    pub fn of(args: &SweepArgs) -> Result<SweepPlan, HarnessError> {
+        let suite = match &args.suite {
+            Some(path) => {
+                let failed =
+                    |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
+                let text = fs::read(path).map_err(|error| failed(error.to_string()))?;
+                let text = decode_text(&text).map_err(failed)?;
+                let mut suite: Suite = toml::from_str(&text).map_err(|error| failed(error.to_string()))?;
+                suite.tests.iter_mut().for_each(Combination::normalize);
+                suite
+            }
+            None => Suite { seeds: args.seeds.clone(), tests: combinations(args)? },
+        };
+        let shard = args.shard.as_deref().map(|text| shard(text, |name| env::var(name).ok())).transpose();
+        let shard = shard.map_err(|why| HarnessError::new("use --shard", why))?.unwrap_or((0, 1));
+        let plan = SweepPlan { suite, shard, max_anomalies: args.max_anomalies };
+        plan.seeds()?;
+        for system in plan.suite.tests.iter().flat_map(|combination| &combination.systems) {
+            systems::find(system)?;
+        }
+        plan.suite.tests.iter().try_for_each(Combination::check_options)?;
+        Ok(plan)
+    }
+
+    /// Returns the plan as it is stored. A sweep that is resumed takes its passwords from the environment.
+    pub fn without_passwords(&self) -> SweepPlan {
+        let mut plan = self.clone();
+        for combination in &mut plan.suite.tests {
+            combination.options = passwords::hide(&combination.options);
+        }
+        plan
+    }
+
+    /// Returns the arguments of each combination, without a seed and without the real passwords.
+    ///
+    /// # Errors
+    /// If `tribunal test` refuses an option.
+    pub fn combinations(&self) -> Result<Vec<TestArgs>, HarnessError> {
+        let failed = |why: String| HarnessError::new("use the options of the tests", why);
+        let parse = |test: Vec<String>| TestArgs::parse(passwords::replace(&test)).map_err(failed);
+        self.suite.tests.iter().flat_map(Combination::tests).map(parse).collect()
+    }
+
+    fn seeds(&self) -> Result<RangeInclusive<u64>, HarnessError> {
+        let text = self.suite.seeds.as_str();
+        let range = match text.split_once('-') {
+            Some((first, last)) => first.trim().parse().ok().zip(last.trim().parse().ok()),
+            None => text.trim().parse().ok().map(|count: u64| (1, count)),
+        };
+        let refused = |why: String| Err(HarnessError::new(format!("use the seeds {text:?}"), why));
+        let per_seed: usize = self.suite.tests.iter().map(|combination| combination.tests().len()).sum();
+        match range {
+            Some((first, last)) if first > last => refused("there is no seed in this range".to_owned()),
+            Some((first, last)) if (last - first) < MAX_TESTS / (per_seed as u64).max(1) => Ok(first..=last),
+            Some(_) => refused(format!(
+                "the sweep would have more than {MAX_TESTS} tests; use fewer seeds or combinations"
+            )),
+            None => refused("use a number such as 100, or a range such as 1-200".to_owned()),
+        }
+    }
+
+    /// Returns the arguments of each test that this sweep runs, without `--store` and `--quiet`.
+    ///
+    /// # Errors
+    /// If the seeds are invalid.
+    pub fn tests(&self) -> Result<Vec<Vec<String>>, HarnessError> {
+        let (part, parts) = self.shard;
+        let combinations: Vec<Vec<String>> = self.suite.tests.iter().flat_map(Combination::tests).collect();
+        // All systems are tested with a seed before the next one, so that an early end leaves none out.
+        let all = self.seeds()?.flat_map(|seed| {
+            combinations
+                .iter()
+                .map(move |test| [test.as_slice(), &["--seed".to_owned(), seed.to_string()]].concat())
+        });
+        Ok(all.zip(0..).filter(|(_, number)| number % parts == part).map(|(test, _)| test).collect())
+    }
+}
+
+/// Returns the combinations that the command line asks for. Without systems, each bug is tested in the first protocol that
+/// can have it.
+fn combinations(args: &SweepArgs) -> Result<Vec<Combination>, HarnessError> {
+    let of_system = |system: &str, bugs: Vec<String>| Combination {
+        systems: vec![system.to_owned()],
+        workloads: args.workload.clone(),
+        bugs,
+        options: args.options.clone(),
+    };
+    let all = args.bug.iter().any(|name| name == ALL_BUGS);
+    if !args.systems.is_empty() && !all {
+        return Ok(vec![Combination { systems: args.systems.clone(), ..of_system("", args.bug.clone()) }]);
+    }
+    let bugs: Vec<Bug> = match all {
+        true => Bug::ALL.to_vec(),
+        false => args
+            .bug
+            .iter()
+            .map(|name| name.parse())
+            .collect::<Result<_, _>>()
+            .map_err(|why: String| HarnessError::new("use --bug", why))?,
+    };
+    let systems: Vec<&str> = match args.systems.is_empty() {
+        true => PROTOCOLS.iter().map(|protocol| protocol.name).collect(),
+        false => args.systems.iter().map(String::as_str).collect(),
+    };
+    let is_tested = |system: &str, bug: &Bug| match args.systems.is_empty() {
+        true => bug.protocols()[0] == system,
+        false => bug.protocols().contains(&system),
+    };
+    let of_bugs = |system: &&str| {
+        let bugs = bugs.iter().filter(|bug| is_tested(system, bug)).map(|bug| bug.name().to_owned());
+        of_system(system, bugs.collect())
+    };
+    let combinations: Vec<Combination> =
+        systems.iter().map(of_bugs).filter(|combination| !combination.bugs.is_empty()).collect();
+    match combinations.is_empty() {
+        true => Err(HarnessError::new("use --bug all", "these systems have no known bugs")),
+        false => Ok(combinations),
+    }
+}
+
+impl Combination {
+    /// Brings names and numbers into the form that they have after the command line was read.
+    fn normalize(&mut self) {
+        self.systems = typed::of_test(&self.systems);
+        self.bugs.iter_mut().for_each(|bug| *bug = history::typed::name(bug));
+        self.options = typed::of_test(&self.options);
+    }
+
+    /// Returns the arguments of its tests without the seed.
+    fn tests(&self) -> Vec<Vec<String>> {
+        let choices = |flag: &str, values: &[String]| -> Vec<Vec<String>> {
+            let named = values.iter().map(|value| vec![flag.to_owned(), value.clone()]);
+            if values.is_empty() { vec![Vec::new()] } else { named.collect() }
+        };
+        let mut tests = Vec::new();
+        for system in &self.systems {
+            // Options of the user come later and so take precedence.
+            let target = if protocols::catalog::lookup(system).is_some() { "sim" } else { "auto" };
+            let chosen = self.options.iter().any(|option| option == "--on" || option.starts_with("--on="));
+            let on = if chosen { Vec::new() } else { vec!["--on".to_owned(), target.to_owned()] };
+            for workload in choices("--workload", &self.workloads) {
+                for bug in choices("--bug", &self.bugs) {
+                    let words = [vec!["test".to_owned(), system.clone()], on.clone(), workload.clone(), bug];
+                    tests.push([words.concat(), self.options.clone()].concat());
+                }
+            }
+        }
+        tests
+    }
+
+    /// Checks the options of its tests, so that a mistake is reported before the sweep begins.
+    fn check_options(&self) -> Result<(), HarnessError> {
+        for (flag, advice) in [
+            ("--seed", "Choose the seeds with --seeds, or in the suite."),
+            ("--store", "Use the option --store of `tribunal sweep`."),
+        ] {
+            if self.options.iter().any(|option| option.split('=').next() == Some(flag)) {
+                let why = "the sweep sets it for each of them";
+                return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
+            }
+        }
+        let Some(test) = self.tests().into_iter().next() else { return Ok(()) };
+        TestArgs::parse(test)
+            .map(drop)
+            .map_err(|error| HarnessError::new("use the options of the tests", error))
+    }
+}
+
+/// Reads `2/5`, `auto` or `auto/5`. Returns the part, counted from 0, and the number of parts.
+fn shard(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<(u64, u64), String> {
+    let number = |name: &str| variable(name)?.trim().parse::<u64>().ok();
+    let (part, parts) = text.split_once('/').unwrap_or((text, ""));
+    let parts = parts.parse::<u64>().ok();
+    let found = if part == "auto" {
+        // Each system with its first number.
+        let systems = [
+            ("CI_NODE_INDEX", "CI_NODE_TOTAL", 1),
+            ("CIRCLE_NODE_INDEX", "CIRCLE_NODE_TOTAL", 0),
+            ("BUILDKITE_PARALLEL_JOB", "BUILDKITE_PARALLEL_JOB_COUNT", 0),
+            ("JOB_COMPLETION_INDEX", "", 0),
+        ];
+        let mut found = systems.into_iter().filter_map(|(index, total, first)| {
+            Some((number(index)?.checked_sub(first)?, parts.or_else(|| number(total))?))
+        });
+        let found = found.next().map(Ok).or_else(|| slurm_shard(&number, parts)).transpose()?;
+        found.ok_or("no known environment variable gives the part; write it, such as 2/5")?
+    } else {
+        let part = part.parse::<u64>().ok().and_then(|part| part.checked_sub(1));
+        part.zip(parts).ok_or_else(|| format!("{text:?} is not a part such as 2/5, nor auto"))?
+    };
+    if found.0 < found.1 {
+        Ok(found)
+    } else {
+        Err(format!("part {} of {} does not exist; parts count from 1, as in 2/5", found.0 + 1, found.1))
+    }
+}
+
+/// Returns the part of a task of a Slurm array, and the number of parts unless that is given; `None` outside of an array. `number`
+/// reads a variable.
+fn slurm_shard(
+    number: &impl Fn(&str) -> Option<u64>,
+    parts: Option<u64>,
+) -> Option<Result<(u64, u64), String>> {
+    let task = |name: &str| number(&format!("SLURM_ARRAY_TASK_{name}"));
+    let (id, first, step) = (task("ID")?, task("MIN").unwrap_or(0), task("STEP").unwrap_or(1).max(1));
+    let count = parts.or_else(|| task("COUNT"))?;
+    let (offset, span) = (id.checked_sub(first)?, task("MAX").map(|last| last.saturating_sub(first)));
+    // Also refused in those tasks that would find a part, since others would never be run.
+    if offset % step != 0 || parts.is_none() && span.is_some_and(|span| span / step >= count) {
+        return Some(Err(
+            "the indices of the Slurm array have gaps; use a range such as --array=0-9 or 0-90:10, or \
+                         write the part, such as 2/5"
+                .to_owned(),
+        ));
+    }
+    Some(Ok((offset / step, count)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(seeds: &str, shard: (u64, u64)) -> SweepPlan {
+        let text = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
+        let first = Combination {
+            systems: text(&["raft", "etcd"]),
+            workloads: text(&["register", "append"]),
+            bugs: Vec::new(),
+            options: text(&["--swarm"]),
+        };
+        SweepPlan { suite: Suite { seeds: seeds.to_owned(), tests: vec![first] }, shard, max_anomalies: None }
+    }
+
+    #[test]
+    fn every_combination_is_tested_once_by_the_parts_together() {
+        let whole = plan("3-5", (0, 1)).tests().unwrap();
+        assert_eq!(whole.len(), 3 * 2 * 2);
+        assert_eq!(whole[0].join(" "), "test raft --on sim --workload register --swarm --seed 3");
+        assert_eq!(whole[3].join(" "), "test etcd --on auto --workload append --swarm --seed 3");
+        let mut parts: Vec<_> = (0..5).flat_map(|part| plan("3-5", (part, 5)).tests().unwrap()).collect();
+        let mut expected = whole;
+        parts.sort();
+        expected.sort();
+        assert_eq!(parts, expected);
+        for (wrong, why) in [
+            ("", "use a number"),
+            ("many", "use a number"),
+            ("5-3", "there is no seed"),
+            ("0", "there is no seed"),
+            ("1-99999999999", "more than 10000000 tests"),
+        ] {
+            let refused = plan(wrong, (0, 1)).tests().unwrap_err().to_string();
+            assert!(refused.contains(why), "{wrong}: {refused}");
+        }
+    }
+
+    #[test]
+    fn parts_are_read_from_flags_and_variables() {
+        let with = |text: &str, set: &[(&str, &str)]| {
+            shard(text, |name| {
+                set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+            })
+        };
+        assert_eq!(with("2/5", &[]), Ok((1, 5)));
+        assert_eq!(with("auto", &[("CI_NODE_INDEX", "5"), ("CI_NODE_TOTAL", "5")]), Ok((4, 5)));
+        assert_eq!(with("auto", &[("CIRCLE_NODE_INDEX", "0"), ("CIRCLE_NODE_TOTAL", "3")]), Ok((0, 3)));
+        let slurm =
+            [("SLURM_ARRAY_TASK_ID", "12"), ("SLURM_ARRAY_TASK_MIN", "10"), ("SLURM_ARRAY_TASK_COUNT", "4")];
+        assert_eq!(with("auto", &slurm), Ok((2, 4)));
+        assert_eq!(with("auto/6", &[("JOB_COMPLETION_INDEX", "5")]), Ok((5, 6)));
+        for (text, set) in [
+            ("auto", &[][..]),
+            ("0/5", &[]),
+            ("6/5", &[]),
+            ("5", &[]),
+            ("auto", &[("JOB_COMPLETION_INDEX", "5")]),
+        ] {
+            assert!(with(text, set).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn each_task_of_a_slurm_array_gets_its_own_part() {
+        let of = |values: [u64; 5]| {
+            let names = ["ID", "MIN", "MAX", "STEP", "COUNT"].map(|name| format!("SLURM_ARRAY_TASK_{name}"));
+            shard("auto", |name| {
+                names.iter().position(|known| known == name).map(|at| values[at].to_string())
+            })
+        };
+        assert_eq!([0, 4, 8, 12].map(|id| of([id, 0, 12, 4, 4])), [0, 1, 2, 3].map(|part| Ok((part, 4))));
+        // `1-8:3` ends before its maximum.
+        assert_eq!([1, 4, 7].map(|id| of([id, 1, 8, 3, 3])), [0, 1, 2].map(|part| Ok((part, 3))));
+        assert_eq!(of([5, 5, 5, 1, 1]), Ok((0, 1)));
+        for id in [1, 2, 9] {
+            assert!(of([id, 1, 9, 1, 3]).unwrap_err().contains("gaps"));
+        }
+    }
+}

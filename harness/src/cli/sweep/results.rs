@@ -1,0 +1,331 @@
+//! The results of a sweep: one line for each test that ended, and a summary of the anomalies by kind.
+
+use crate::cli::exit::Exit;
+use crate::spec::command;
+use cluster::HarnessError;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+
+/// The result of one test of a sweep: a line of `results.jsonl`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TestLine {
+    /// The arguments of the test, without passwords.
+    pub test: Vec<String>,
+    /// The verdict of the test: `valid`, `invalid` or `unknown`; `error` if there is none.
+    pub verdict: String,
+    /// The checker and the first anomaly, or why there is no verdict.
+    pub what: String,
+    /// The run directory, if it was kept.
+    pub run: Option<PathBuf>,
+    /// How long the test took, in seconds.
+    pub seconds: f64,
+}
+
+impl TestLine {
+    /// Returns the exit code for the test.
+    pub fn exit(&self) -> Exit {
+        match self.verdict.as_str() {
+            "valid" => Exit::Valid,
+            "invalid" => Exit::Invalid,
+            "unknown" => Exit::Unknown,
+            _ => Exit::Harness,
+        }
+    }
+
+    /// Returns whether the harness failed, so that the test has no verdict.
+    pub fn is_error(&self) -> bool {
+        self.exit() == Exit::Harness
+    }
+}
+
+/// The file `results.jsonl` in the directory of a sweep, opened to append the result of each test. It is locked, so that only
+/// one process continues a sweep.
+pub struct ResultsFile {
+    file: File,
+}
+
+/// The name of the file.
+const FILE: &str = "results.jsonl";
+
+impl ResultsFile {
+    /// Opens or creates the file in the directory `sweep`.
+    ///
+    /// # Errors
+    /// If it cannot be written, or another process has opened it.
+    pub fn open(sweep: &Path) -> Result<ResultsFile, HarnessError> {
+        let path = sweep.join(FILE);
+        let failed = |error: std::io::Error| HarnessError::new(format!("write {}", path.display()), error);
+        if path.is_symlink() {
+            return Err(failed(std::io::Error::other("it is a link; replace it by a copy")));
+        }
+        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(failed)?;
+        // Other errors mean that the file system has no locks.
+        if let Err(TryLockError::WouldBlock) = file.try_lock() {
+            let doing = format!("continue the sweep in {}", sweep.display());
+            let error = HarnessError::new(doing, "it is in progress in another process");
+            return Err(error.advise("Wait until that process has ended, or end it."));
+        }
+        // The last line is incomplete if the sweep was killed while writing it.
+        let written = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
+        if written.last().is_some_and(|last| *last != b'\n') {
+            file.write_all(b"\n").map_err(failed)?;
+        }
+        Ok(ResultsFile { file })
+    }
+
+    /// Appends the result of a test.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn add(&self, line: &TestLine) -> Result<(), HarnessError> {
+        let failed = |error: std::io::Error| HarnessError::new(format!("write {FILE} of the sweep"), error);
+        let mut text = serde_json::to_vec(line).map_err(|error| failed(error.into()))?;
+        text.push(b'\n');
+        (&self.file).write_all(&text).map_err(failed)
+    }
+}
+
+impl Drop for ResultsFile {
+    fn drop(&mut self) {
+        // A process that is just being started would otherwise hold the lock a little longer.
+        let _unlocked = self.file.unlock();
+    }
+}
+
+/// Reads the results in the directory `sweep`; there are none before its first test has ended. Incomplete lines, which killed
+/// sweeps leave, are skipped: their tests run again. So do tests that ended with an error, whose later result replaces it.
+///
+/// # Errors
+/// If the file cannot be read, or a line is damaged.
+pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
+    let path = sweep.join(FILE);
+    let bytes = match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        read => read.map_err(|error| unreadable(&path, &error))?,
+    };
+    let mut lines = Vec::new();
+    for (line, number) in bytes.split(|byte| *byte == b'\n').zip(1..) {
+        match serde_json::from_slice(line) {
+            Ok(line) => lines.push(line),
+            Err(error) if error.is_eof() => {}
+            Err(error) => {
+                // The error also has a position, in which each line is the first one.
+                let (text, column) = (error.to_string(), error.column());
+                let why = text.split(" at line ").next().unwrap_or_default();
+                let advice = "Restore the file, or delete this line to run its test again with --resume.";
+                let why = format!("line {number}, column {column}: {why}");
+                return Err(HarnessError::new(format!("read {}", path.display()), why).advise(advice));
+            }
+        }
+    }
+    let mut results = without_repeated_errors(lines);
+    results.iter_mut().for_each(|line| line.run = line.run.take().map(|run| found_in(sweep, run)));
+    Ok(results)
+}
+
+/// Returns the path of a run in the directory `sweep`, which may have been moved since it was recorded, for example from the
+/// machine of a CI job. If the run is not there, this is the recorded path.
+fn found_in(sweep: &Path, run: PathBuf) -> PathBuf {
+    // Such as runs/17/raft-register/20260314T092653.589.
+    let below = run.iter().skip(run.iter().count().saturating_sub(4));
+    let moved = sweep.join(below.collect::<PathBuf>());
+    if moved.is_dir() { moved } else { run }
+}
+
+fn unreadable(path: &Path, error: &std::io::Error) -> HarnessError {
+    let error = HarnessError::new(format!("read {}", path.display()), error);
+    error.advise("Make the file readable, or delete it to run all tests of the sweep again.")
+}
+
+/// Leaves out the errors of tests that have a later result.
+fn without_repeated_errors(lines: Vec<TestLine>) -> Vec<TestLine> {
+    let mut results = Vec::new();
+    let mut errors: BTreeMap<Vec<String>, TestLine> = BTreeMap::new();
+    for line in lines {
+        errors.remove(&line.test);
+        if line.is_error() {
+            errors.insert(line.test.clone(), line);
+        } else {
+            results.push(line);
+        }
+    }
+    results.extend(errors.into_values());
+    results
+}
+
+/// Returns the arguments of a test without its seed, which are the last two.
+pub fn combination(test: &[String]) -> &[String] {
+    &test[..test.len().saturating_sub(2)]
+}
+
+/// Returns the bug that is enabled in a test, and its other arguments.
+pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
+    let (mut bug, mut others) = (None, Vec::new());
+    let mut words = test.iter();
+    while let Some(word) = words.next() {
+        let (option, name) = word.split_once('=').map_or((word.as_str(), None), |(a, b)| (a, Some(b)));
+        // The second is the earlier name of the option.
+        if ["--bug", "--flaw"].contains(&option) {
+            bug = name.map(str::to_owned).or_else(|| words.next().cloned());
+        } else {
+            others.push(word.clone());
+        }
+    }
+    (bug, others)
+}
+
+/// Returns the exit code of a sweep with these results, which is that of its worst test.
+pub fn exit(results: &[TestLine]) -> Exit {
+    results.iter().map(TestLine::exit).fold(Exit::Valid, Exit::combine)
+}
+
+/// Groups the results that are not valid by system, bug and anomaly. Returns the name and the results of each group.
+pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
+    let mut groups: BTreeMap<(&str, String), Vec<&TestLine>> = BTreeMap::new();
+    for line in results.iter().filter(|line| line.verdict != "valid") {
+        let bug = bug_and_others(&line.test).0.map(|bug| format!(" with {bug}")).unwrap_or_default();
+        let system = line.test.get(1).map_or("", String::as_str);
+        groups.entry((&line.verdict, format!("{system}{bug}: {}", line.what))).or_default().push(line);
+    }
+    let mut groups: Vec<_> = groups
+        .into_iter()
+        .map(|((verdict, what), mut lines)| {
+            // Threads finish in any order.
+            lines.sort_by(|a, b| (a.test.len(), &a.test).cmp(&(b.test.len(), &b.test)));
+            (format!("{verdict}  {what}"), lines)
+        })
+        .collect();
+    groups.sort_by_key(|(name, lines)| (!name.starts_with("invalid"), std::cmp::Reverse(lines.len())));
+    groups
+}
+
+/// Returns the command that repeats the first run of a group.
+pub fn reproduce_command(runs: &[&TestLine]) -> String {
+    format!("tribunal {}", command::quote_for_shell(&runs[0].test))
+}
+
+/// Returns the summary of a sweep as text: the number of runs by verdict, and each group of anomalies. `smallest` maps
+/// the name of a group to a description of its smallest run, if one was found.
+pub fn summary(results: &[TestLine], smallest: &BTreeMap<String, String>) -> String {
+    let count = |verdict: &str| results.iter().filter(|line| line.verdict == verdict).count();
+    let mut page = format!(
+        "{} runs: {} valid, {} invalid, {} unknown, {} errors\n",
+        results.len(),
+        count("valid"),
+        count("invalid"),
+        count("unknown"),
+        count("error")
+    );
+    for (name, lines) in groups(results) {
+        let _ = writeln!(page, "\n{} × {name}", lines.len());
+        let _ = writeln!(page, "  reproduce:  {}", reproduce_command(&lines));
+        if let Some(run) = &lines[0].run {
+            let _ = writeln!(page, "  stored in:  {}", run.display());
+        }
+        if let Some(smallest) = smallest.get(&name) {
+            let _ = writeln!(page, "  smallest:   {smallest}");
+        }
+    }
+    page
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(seed: u32, verdict: &str, what: &str) -> TestLine {
+        let test = ["test", "raft", "--bug", "b", "--seed", &seed.to_string()].map(str::to_owned).to_vec();
+        TestLine { test, verdict: verdict.to_owned(), what: what.to_owned(), run: None, seconds: 0.1 }
+    }
+
+    #[test]
+    fn results_are_grouped_by_anomaly() {
+        let results = [
+            line(1, "valid", ""),
+            line(2, "unknown", "coverage: no call succeeded"),
+            line(7, "invalid", "linearizable: stale read"),
+            line(3, "invalid", "linearizable: stale read"),
+        ];
+        let page = summary(&results, &BTreeMap::new());
+        assert!(
+            page.starts_with("4 runs: 1 valid, 2 invalid, 1 unknown, 0 errors\n\n2 × invalid  raft with b"),
+            "{page}"
+        );
+        assert!(page.contains("--seed 3\n") && !page.contains("--seed 7"), "the first seed is named: {page}");
+        assert_eq!(exit(&results), Exit::Invalid);
+    }
+
+    #[test]
+    fn anomalies_with_a_bug_have_a_group_of_their_own() {
+        for bug in [&["--bug", "b"][..], &["--bug=b"], &["--flaw", "b"], &["--flaw=b"]] {
+            let words = [&["test", "raft"][..], bug, &["--seed", "1"]].concat();
+            let test = words.into_iter().map(str::to_owned).collect();
+            let results = [TestLine { test, ..line(1, "invalid", "linearizable: stale read") }];
+            assert_eq!(groups(&results)[0].0, "invalid  raft with b: linearizable: stale read");
+        }
+    }
+
+    #[test]
+    fn an_incomplete_line_is_skipped_and_later_ones_are_read() {
+        let sweep = tempfile::tempdir().unwrap();
+        let results = [line(1, "valid", ""), line(2, "valid", "")];
+        ResultsFile::open(sweep.path()).unwrap().add(&results[0]).unwrap();
+        let mut text = fs::read_to_string(sweep.path().join(FILE)).unwrap();
+        text.push_str("{\"test\": [\"te");
+        fs::write(sweep.path().join(FILE), text).unwrap();
+        ResultsFile::open(sweep.path()).unwrap().add(&results[1]).unwrap();
+        assert_eq!(read(sweep.path()).unwrap(), results);
+    }
+
+    #[test]
+    fn a_file_that_is_unreadable_or_damaged_is_an_error_and_not_empty() {
+        let sweep = tempfile::tempdir().unwrap();
+        assert!(read(sweep.path()).unwrap().is_empty(), "no test has ended yet");
+        let path = sweep.path().join(FILE);
+        ResultsFile::open(sweep.path()).unwrap().add(&line(1, "invalid", "stale read")).unwrap();
+        let written = fs::read(&path).unwrap();
+        let utf16: Vec<u8> = written.iter().flat_map(|byte| [*byte, 0]).collect();
+        let latin1 = [&written[..], &written[..20], b"\xe9", &written[20..]].concat();
+        for (bytes, place) in [(utf16, "results.jsonl: line 1, "), (latin1, "results.jsonl: line 2, ")] {
+            fs::write(&path, bytes).unwrap();
+            let error = read(sweep.path()).unwrap_err().to_string();
+            assert!(error.contains(place) && error.contains("delete this line"), "{error}");
+        }
+        // The first half of a character is an incomplete line.
+        fs::write(&path, [&written[..], b"{\"test\":[\"--password\",\"\xe2"].concat()).unwrap();
+        assert_eq!(read(sweep.path()).unwrap().len(), 1);
+        fs::remove_file(&path).unwrap();
+        fs::create_dir(&path).unwrap();
+        let error = read(sweep.path()).unwrap_err().to_string();
+        assert!(error.contains("results.jsonl: Is a directory"), "{error}");
+    }
+
+    #[test]
+    fn a_sweep_in_progress_cannot_be_continued_by_another_process() {
+        let sweep = tempfile::tempdir().unwrap();
+        let first = ResultsFile::open(sweep.path()).unwrap();
+        let refused = ResultsFile::open(sweep.path()).err().unwrap().to_string();
+        assert!(refused.contains("it is in progress in another process"), "{refused}");
+        drop(first);
+        assert!(ResultsFile::open(sweep.path()).is_ok());
+    }
+
+    #[test]
+    fn runs_are_found_after_their_sweep_was_moved() {
+        let sweep = tempfile::tempdir().unwrap();
+        let runs = [1, 2].map(|test| format!("runs/{test}/raft-register/20260314T092653.589"));
+        for (run, seed) in runs.iter().zip(1..) {
+            let run = Some(Path::new("results/sweep-20260314T092653").join(run));
+            let line = TestLine { run, ..line(seed, "invalid", "linearizable: stale read") };
+            ResultsFile::open(sweep.path()).unwrap().add(&line).unwrap();
+        }
+        fs::create_dir_all(sweep.path().join(&runs[0])).unwrap();
+        let found = read(sweep.path()).unwrap().into_iter().filter_map(|line| line.run);
+        let recorded = Path::new("results/sweep-20260314T092653").join(&runs[1]);
+        assert_eq!(found.collect::<Vec<_>>(), [sweep.path().join(&runs[0]), recorded]);
+    }
+}

@@ -1,0 +1,207 @@
+//! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
+
+use crate::cli::args::target_options;
+use crate::cli::args::{DoctorArgs, Target};
+use crate::cli::exit::Exit;
+use crate::cli::terminal;
+use crate::run::deployment::Deployment;
+use crate::spec::faults;
+use crate::spec::guarantees;
+use crate::spec::passwords;
+use crate::spec::setup;
+use cluster::{Cluster, ClusterEvent, HarnessError};
+use history::{Call, Fault, FaultKind, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Value};
+use serde_json::json;
+use std::time::{Duration, Instant};
+use systems::SystemSpec;
+use workloads::WorkloadInfo;
+
+/// How long an operation may take.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// A value that no register holds.
+const NEVER_WRITTEN: Value = Value(9);
+/// How long a membership change may take.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Starts a cluster of the system, lets one client execute the operations of each documented workload, and prints what
+/// works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
+pub fn check(name: &str, args: &DoctorArgs) -> Exit {
+    match try_out(name, args) {
+        Ok(()) => Exit::Valid,
+        Err(error) => terminal::fail(&error, Exit::Unknown),
+    }
+}
+
+fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
+    let mut system = systems::find(name)?;
+    // As in a repeated run. Client programs have no options.
+    if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())
+        && let Ok(password) = passwords::client_option("password=…")
+    {
+        system = system.with_options(&[], &[password])?;
+    }
+    let SystemSpec::Defined(definition) = &system else {
+        let why = "it is a protocol of the reference node, which has no definition";
+        return Err(HarnessError::new(format!("try the definition of {name}"), why)
+            .advise(format!("Use `tribunal test {name}`, or `tribunal doctor` without a system.")));
+    };
+    let guarantees = guarantees::check(definition)?;
+    if args.on == Some(Target::Vm) {
+        let why = "systems are tried without a virtual machine";
+        return Err(
+            HarnessError::new("use --on vm", why).advise("Use --on netns, which runs the same programs.")
+        );
+    }
+    let (target, _) = target_options::resolve(args.on.unwrap_or(Target::Auto))?;
+    let engine = target_options::with_compose_containers(args.engine.clone())?;
+    let nodes = match engine.containers.is_empty() {
+        true => args.nodes.unwrap_or(definition.nodes),
+        false => setup::number_of_containers(&engine.containers, args.nodes)?,
+    };
+    setup::check_nodes(nodes)?;
+    let spares = match target {
+        _ if definition.members.is_none() || !engine.containers.is_empty() => 0,
+        Target::Ssh => target_options::spare_hosts(&args.ssh, nodes)?.min(1),
+        _ => 1,
+    };
+    let directory =
+        tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
+    let on = target.with_options(&engine, &args.ssh, None);
+    let deployment = Deployment::new(on, system.clone(), nodes, spares, directory.path().to_owned());
+    let mut cluster = deployment.prepare()?;
+    faults::check_leader(&system, &faults::tolerated_faults(&system, &cluster.abilities())?)?;
+    step("definition", "valid");
+    let begin = Instant::now();
+    cluster.expect_clients(1);
+    cluster.start()?;
+    let nodes = cluster.nodes();
+    let seconds = begin.elapsed().as_secs_f64();
+    step("cluster", &format!("{} nodes on {} after {seconds:.1} s", nodes.len(), target.name()));
+    for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
+        try_workload(cluster.as_mut(), workload, key)?;
+    }
+    change_members(cluster.as_mut())?;
+    cluster.stop()
+}
+
+/// Executes each kind of operation of a workload on this key.
+fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) -> Result<(), HarnessError> {
+    let (nodes, mut token) = (cluster.nodes(), 0);
+    let mut untried = workload.calls.to_vec();
+    for call in samples(key).into_iter().filter(|call| workload.calls.contains(&call.kind())) {
+        let call = if let Call::Guarded { key, value, .. } = call {
+            Call::Guarded { key, value, token }
+        } else {
+            call
+        };
+        let outcome = execute(cluster, &nodes, &call)?;
+        if let Outcome::Ok(Reply::Held(Some(held))) = outcome {
+            token = held;
+        }
+        let must_fail = matches!(call, Call::Cas { expected: Some(NEVER_WRITTEN), .. });
+        if outcome.is_ok() == must_fail {
+            let why = if must_fail {
+                "it succeeded, but the register had another value".to_owned()
+            } else {
+                outcome.to_string()
+            };
+            return Err(HarnessError::new(format!("execute {call}"), why));
+        }
+        step(workload.name, &format!("{call}: {outcome}"));
+        untried.retain(|kind| *kind != call.kind());
+    }
+    for kind in untried {
+        step(workload.name, &format!("{kind}: not tried, because it makes no sense alone"));
+    }
+    Ok(())
+}
+
+/// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.
+fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
+    let Some(spare) = cluster.spares().first().copied() else { return Ok(()) };
+    let join = Fault::Members { join: vec![spare], leave: Vec::new() };
+    let restore = Fault::Repair { kind: FaultKind::Members };
+    for (fault, doing) in
+        [(join, format!("add {spare} to the cluster")), (restore, "restore the cluster's size".to_owned())]
+    {
+        let change = fault.to_string();
+        cluster.inject(fault)?;
+        let until = cluster.now() + CHANGE_TIMEOUT;
+        let result = loop {
+            match cluster.next(until)? {
+                Some(ClusterEvent::Injected { result, .. }) => break result,
+                Some(_) => {}
+                None => return Err(HarnessError::new(doing, format!("no result within {CHANGE_TIMEOUT:?}"))),
+            }
+        };
+        match result {
+            Injection::Installed(evidence) => step("members", &format!("{change}: {}", evidence.0)),
+            other => return Err(HarnessError::new(doing, other)),
+        }
+    }
+    Ok(())
+}
+
+/// Executes an operation on the first node that accepts it. If none does, returns the last failure.
+fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<Outcome, HarnessError> {
+    let mut last = None;
+    for node in nodes {
+        let doing = || format!("execute {call} on {node}");
+        cluster.invoke(ProcessId(0), *node, call.clone(), TIMEOUT)?;
+        let until = cluster.now() + 2 * TIMEOUT;
+        while let Some(event) = cluster.next(until)? {
+            match event {
+                ClusterEvent::Completed { outcome, .. } => {
+                    last = Some(outcome);
+                    break;
+                }
+                ClusterEvent::Exited { node, how } => {
+                    return Err(HarnessError::new(
+                        format!("execute {call}"),
+                        format!("{node} exited: {how}"),
+                    ));
+                }
+                _ => {}
+            }
+        }
+        match &last {
+            Some(Outcome::Ok(_)) => break,
+            Some(Outcome::Fail(_)) => {}
+            Some(Outcome::Unknown(why)) => return Err(HarnessError::new(doing(), why)),
+            None => return Err(HarnessError::new(doing(), "the node did not respond")),
+        }
+    }
+    last.ok_or_else(|| HarnessError::new(format!("execute {call}"), "the cluster has no node"))
+}
+
+/// Returns an operation of each kind that needs no other client, in an order in which all but one can succeed.
+fn samples(key: Key) -> Vec<Call> {
+    let value = Value(1);
+    vec![
+        Call::Write { key, value },
+        Call::Cas { key, expected: Some(value), new: Value(2) },
+        Call::Cas { key, expected: Some(NEVER_WRITTEN), new: Value(3) },
+        Call::Acquire { key, lease_ms: Some(10_000) },
+        Call::Guarded { key, value, token: 0 },
+        Call::Release { key },
+        Call::Read { key },
+        Call::Add { key, value },
+        Call::Append { key, value },
+        Call::Contains { key, value },
+        Call::Elements { key },
+        Call::Remove { key, value },
+        Call::Increment { key, by: 1 },
+        Call::Count { key },
+        Call::Enqueue { key, value },
+        Call::Dequeue { key },
+        Call::Drain { key },
+        Call::NextId { key },
+        Call::Txn { mops: vec![Mop::Read { key }] },
+        Call::Balances,
+    ]
+}
+
+fn step(name: &str, result: &str) {
+    terminal::data(|| json!({"step": name, "result": result}));
+    terminal::print(&format!("{name:12} {result}\n"));
+}

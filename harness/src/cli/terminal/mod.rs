@@ -1,0 +1,81 @@
+//! What the program prints, and the signals that it gets.
+
+pub mod escape;
+pub mod github;
+pub mod progress;
+pub mod signals;
+
+use crate::cli::exit::Exit;
+use cluster::HarnessError;
+use serde_json::{Value, json};
+use std::io::{ErrorKind, IsTerminal, Write as _, stderr, stdout};
+use std::sync::atomic::{AtomicBool, Ordering};
+use tracing_subscriber::EnvFilter;
+
+/// Whether standard output is only for [`data`].
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Makes [`data`] print to standard output, and all text go to standard error.
+pub fn use_json() {
+    IS_JSON.store(true, Ordering::Relaxed);
+}
+
+/// Prints a result as one line of JSON, if the user wants that.
+pub fn data(value: impl FnOnce() -> Value) {
+    if IS_JSON.load(Ordering::Relaxed) {
+        let written = writeln!(stdout(), "{}", escape::escaped(&value().to_string(), false));
+        if let Some(error) = written.err().filter(|error| error.kind() != ErrorKind::BrokenPipe) {
+            warn(&format!("cannot write the result to standard output: {error}"));
+        }
+    }
+}
+
+/// Sends log lines to standard error: warnings, or what `RUST_LOG` selects. The warnings of `fuser`, the library behind lossy
+/// disks, are left out, because it reports every disk that is removed under its node, which is a fault that we inject.
+pub fn start_logging() {
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,fuser=off"));
+    let lines = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
+    let _ = lines.with_writer(|| escape::EscapedStderr).try_init();
+}
+
+/// Prints text to standard output. If that fails, the error is printed, but does not affect the exit code.
+pub fn print(text: &str) {
+    print_result(text);
+}
+
+/// Prints a result to standard output. Returns `Exit::Harness` if that fails, otherwise `Exit::Valid`, whatever the
+/// result is. A closed pipe is not an error.
+pub fn print_result(text: &str) -> Exit {
+    print_unescaped(&escape::escaped(text, stdout().is_terminal()))
+}
+
+/// Like [`print_result`], for a text that is meant as a command to a CI system.
+pub fn print_unescaped(text: &str) -> Exit {
+    if IS_JSON.load(Ordering::Relaxed) {
+        let _ = stderr().write_all(text.as_bytes());
+        return Exit::Valid;
+    }
+    match stdout().write_all(text.as_bytes()).and_then(|()| stdout().flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            fail(&HarnessError::new("write the result to standard output", error), Exit::Harness)
+        }
+        _ => Exit::Valid,
+    }
+}
+
+/// Prints an error to standard error, and returns `exit`.
+pub fn fail(error: &HarnessError, exit: Exit) -> Exit {
+    warn(&error.to_string());
+    data(|| json!({"error": error.to_string()}));
+    exit
+}
+
+/// Prints a warning to standard error. It does not affect the verdict.
+pub fn warn(text: &str) {
+    continue_warning(&format!("tribunal: {text}"));
+}
+
+/// Prints another line of the previous warning, which does not begin with `tribunal: `.
+pub fn continue_warning(text: &str) {
+    let _ = writeln!(stderr(), "{}", escape::escaped(text, false));
+}

@@ -1,0 +1,130 @@
+//! Progress on a terminal: one line on standard error that is redrawn.
+
+use crate::check::tally::Tally;
+use crate::run::Reporter;
+use history::{Phase, Time};
+use std::io::{IsTerminal, Write, stderr};
+use std::time::{Duration, Instant};
+
+/// Shows this text as the progress line, if standard error is a terminal. An empty text removes the line.
+pub fn show(line: &str) {
+    if stderr().is_terminal() {
+        let _ = write!(stderr(), "\r\x1b[K{}", crate::cli::terminal::escape::without_controls(line));
+        let _ = stderr().flush();
+    }
+}
+
+/// The progress line of a run on a terminal, redrawn at most five times a second.
+pub struct Progress {
+    drawn: Option<Instant>,
+    limit: Duration,
+    last: (Time, u64, u64, u64),
+    wanted: bool,
+    enabled: bool,
+}
+
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
+
+impl Progress {
+    /// Creates the line for a run; `limit` is the duration of its main phase. Prints only warnings unless it is `wanted`.
+    pub fn new(limit: Duration, wanted: bool) -> Progress {
+        Progress {
+            drawn: None,
+            limit,
+            last: (Time::ZERO, 0, 0, 0),
+            wanted,
+            enabled: wanted && stderr().is_terminal(),
+        }
+    }
+
+    /// Redraws the line, unless it was redrawn only recently. `now` is the time since the start of the run, and `tally`
+    /// has the counts so far.
+    fn tick(&mut self, now: Time, tally: &Tally) {
+        if !self.enabled || self.drawn.is_some_and(|drawn| drawn.elapsed() < REDRAW_INTERVAL) {
+            return;
+        }
+        self.drawn = Some(Instant::now());
+        let line = self.line(now, tally);
+        let width = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok()).unwrap_or(100);
+        let line: String = line.chars().take(width).collect();
+        show(&line);
+    }
+
+    fn line(&mut self, now: Time, tally: &Tally) -> String {
+        let (then, ok, fail, unknown) = self.last;
+        let span = now.since(then).as_secs_f64().max(1e-3);
+        let rate = |count: u64, before: u64| (count - before) as f64 / span;
+        let rates = [rate(tally.ok, ok), rate(tally.fail, fail), rate(tally.unknown, unknown)];
+        self.last = (now, tally.ok, tally.fail, tally.unknown);
+        let phase = match tally.phase {
+            None => "deploying".to_owned(),
+            Some(Phase::Main) => format!("{:.0}s of {:.0}s", now.as_secs_f64(), self.limit.as_secs_f64()),
+            Some(phase) => phase.to_string(),
+        };
+        let active_faults: Vec<&str> = tally.active_faults.values().map(String::as_str).collect();
+        let active_faults =
+            if active_faults.is_empty() { "no faults".to_owned() } else { active_faults.join("; ") };
+        let [ok, fail, unknown] = rates;
+        format!(
+            "{phase} · {} ok ({ok:.0}/s, fail {fail:.0}/s, unknown {unknown:.0}/s) · {active_faults}",
+            tally.ok
+        )
+    }
+}
+
+impl Reporter for Progress {
+    fn progress(&mut self, now: Time, tally: &Tally) {
+        self.tick(now, tally);
+    }
+
+    fn status(&mut self, text: &str) {
+        if self.enabled {
+            self.drawn = None;
+            show(text);
+        }
+    }
+
+    fn warning(&mut self, text: &str) {
+        super::warn(text);
+    }
+
+    fn output(&mut self, line: &str) {
+        if self.wanted {
+            super::continue_warning(line);
+        }
+    }
+}
+
+/// The progress line on a terminal while `tribunal check` reads a long file.
+pub struct ReadProgress {
+    name: String,
+    begun: Instant,
+    drawn: Option<Instant>,
+    enabled: bool,
+}
+
+impl ReadProgress {
+    /// Creates the line for the file `name`. Prints nothing unless standard error is a terminal.
+    pub fn new(name: &str) -> ReadProgress {
+        let name = name.rsplit('/').next().unwrap_or_default().to_owned();
+        ReadProgress { name, begun: Instant::now(), drawn: None, enabled: stderr().is_terminal() }
+    }
+
+    /// Redraws the line, unless it was redrawn only recently. `events` is the number of events read so far.
+    pub fn tick(&mut self, events: usize) {
+        let recent = self.drawn.unwrap_or(self.begun).elapsed() < REDRAW_INTERVAL;
+        if !self.enabled || recent {
+            return;
+        }
+        self.drawn = Some(Instant::now());
+        let rate = events as f64 / self.begun.elapsed().as_secs_f64().max(1e-3);
+        show(&format!("{}: read {events} events ({rate:.0}/s), checking starts after the last", self.name));
+    }
+
+    /// Removes the line.
+    pub fn clear(&mut self) {
+        if self.enabled && self.drawn.take().is_some() {
+            show("");
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! `tribunal test`: runs one test and prints its result.
+
+use super::args::{TestArgs, target_options};
+use super::exit::Exit;
+use super::terminal::progress::Progress;
+use super::terminal::{self, github, signals};
+use crate::report::text;
+use crate::run::{PreparedTest, RunResult, Test};
+use crate::spec::command;
+use checkers::Verdict;
+use cluster::HarnessError;
+use serde_json::json;
+
+/// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
+pub fn test(args: TestArgs) -> Exit {
+    terminal::start_logging();
+    let (quiet, system) = (args.quiet, args.system.clone());
+    let prepared = target_options::resolve(args.on).and_then(|(on, why)| {
+        let (args, warnings) = target_options::without_ignored_options(TestArgs { on, ..args });
+        warnings.iter().for_each(|warning| terminal::warn(warning));
+        target_options::warn_without_effect(&args);
+        Ok((prepare(&args)?, why))
+    });
+    match prepared {
+        Err(error) => github::fail(&system, &error, Exit::Usage),
+        Ok((test, why)) => run(test, why.as_deref(), quiet).map_or_else(
+            |error| github::fail(&system, &error, signals::exit_after_error()),
+            |run| publish(run, quiet),
+        ),
+    }
+}
+
+/// Runs `tribunal record`, the command that runs a test inside a virtual machine. The host checks the history, so the
+/// exit code only says whether it was recorded.
+pub fn record(args: &TestArgs) -> Exit {
+    terminal::start_logging();
+    let mut progress = Progress::new(args.time_limit, !args.quiet);
+    let recorded = prepare(args).and_then(|test| test.record_inside(&mut progress, &*signals::stop_flag()?));
+    recorded.map_or_else(|error| terminal::fail(&error, Exit::Harness), |()| Exit::Valid)
+}
+
+/// Prepares the test that these options describe. Its target must have been resolved.
+///
+/// # Errors
+/// If an option is invalid, or the target cannot be used.
+pub fn prepare(args: &TestArgs) -> Result<PreparedTest, HarnessError> {
+    Test::from(args.spec()?).prepare()
+}
+
+/// Runs a test until it ends or is interrupted. Prints its configuration and progress, unless it is `quiet`. `auto_reason` is why
+/// `--on auto` chose local processes.
+///
+/// # Errors
+/// If the harness failed before there was anything to check.
+pub fn run(test: PreparedTest, auto_reason: Option<&str>, quiet: bool) -> Result<RunResult, HarnessError> {
+    if !quiet {
+        terminal::print(&text::banner(&test.test_file(), auto_reason, &test.run_directory.path));
+    }
+    let mut progress = Progress::new(test.spec().time_limit, !quiet);
+    test.run(&mut progress, &*signals::stop_flag()?)
+}
+
+/// Writes and prints the results. With `quiet`, prints nothing if the verdict is valid. Returns the exit code of the test.
+pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
+    // An anomaly decides the exit code even if the results cannot be written.
+    let written = run.write().inspect_err(|error| terminal::warn(&error.to_string()));
+    if !quiet || run.verdict() != Verdict::Valid {
+        terminal::print(&text::summary(&run.analysis, &run.file, &run.run_directory.path));
+    }
+    let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
+    terminal::data(|| {
+        let (path, analysis) = (run.run_directory.path.display().to_string(), &run.analysis);
+        json!({"verdict": analysis.verdict, "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis})
+    });
+    let reproduce = format!("tribunal {}", command::quote_for_shell(&run.file.reproduce));
+    github::publish(&run.file.title(), &run.analysis, Some(&reproduce));
+    run.failure.iter().for_each(|error| github::publish_error(&run.file.title(), error));
+    run.remark.iter().for_each(|remark| terminal::warn(remark));
+    match run.verdict() {
+        Verdict::Invalid => Exit::Invalid,
+        _ if run.failure.is_some() || written.is_err() => Exit::Harness,
+        verdict => verdict.into(),
+    }
+}

@@ -1,3 +1,0 @@
-//! Parses durations on the command line.
-
-pub use nemesis::duration as parse;

@@ -1,0 +1,39 @@
+//! Searches for a seed with which a test fails.
+
+use crate::run::{RunResult, Test};
+use crate::store::runs::remove_if_empty;
+use checkers::Verdict;
+use cluster::HarnessError;
+use rayon::prelude::*;
+use std::fs;
+use std::sync::atomic::AtomicBool;
+
+/// The number of seeds that are divided among the processors at a time.
+const BATCH: usize = 64;
+
+impl Test {
+    /// Runs the test with each of `seeds`, and returns the first run that is not valid; `None` if all are. Only that run keeps
+    /// its directory. Simulated runs use all processors.
+    ///
+    /// # Errors
+    /// Those of [`Test::run`].
+    pub fn sweep(&self, seeds: impl IntoIterator<Item = u64>) -> Result<Option<RunResult>, HarnessError> {
+        let (mut seeds, stop) = (seeds.into_iter().peekable(), AtomicBool::new(false));
+        let is_suspect = |seed: &u64| {
+            let simulated = self.spec.on.is_sim().then(|| self.clone().seed(*seed).simulate(&stop).ok());
+            simulated.flatten().is_none_or(|run| run.verdict != Verdict::Valid || run.failure.is_some())
+        };
+        while seeds.peek().is_some() {
+            let batch: Vec<u64> = seeds.by_ref().take(BATCH).collect();
+            for seed in batch.into_par_iter().filter(is_suspect).collect::<Vec<_>>() {
+                let result = self.clone().seed(seed).run()?;
+                if result.verdict() != Verdict::Valid || result.failure.is_some() {
+                    return Ok(Some(result));
+                }
+                let _ = fs::remove_dir_all(&result.run_directory.path);
+                result.run_directory.path.ancestors().skip(1).take(2).for_each(remove_if_empty);
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,418 @@
+//! Finds the smallest run that still shows an anomaly.
+//!
+//! The run is written down as a list of operations and faults. Parts of it are left out as long as the same checker
+//! finds the same anomaly. In the simulator each attempt takes milliseconds, and other seeds are tried before a part of a
+//! small run is called necessary, because every change affects the times of some messages. On real clusters the same
+//! attempts are repeated instead. In a virtual machine an attempt is exact but takes seconds: the search begins with the
+//! smallest parts that may suffice, and tries each with few seeds.
+
+mod candidate;
+mod found_anomaly;
+mod minimize;
+
+use crate::check::analyze::Analysis;
+use crate::run::{Reporter, RunResult, Silent, Test, extension};
+use crate::spec::{Faults, Input, Operations, Target, TestSpec};
+use crate::store::portable::{self, Portable};
+use crate::store::run_directory::TestFile;
+use candidate::Candidate;
+use checkers::{Anomaly, Report, Verdict};
+use cluster::HarnessError;
+use found_anomaly::FoundAnomaly;
+use history::{Fault, History, Time};
+use minimize::minimize;
+use nemesis::{Intent, Plan};
+use rayon::prelude::*;
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// The default of `--time-budget`.
+const TIME_BUDGET: Duration = Duration::from_secs(5 * 60);
+/// The default of `--time-budget` for runs in virtual machines.
+const TIME_BUDGET_IN_MACHINE: Duration = Duration::from_secs(15 * 60);
+/// The number of seeds with which the whole run is tried, before it counts as not reproducible.
+const FIRST_TRIES: u32 = 100;
+/// The default of `--tries` for runs on real clusters.
+const DEFAULT_TRIES: u32 = 3;
+/// The number of seeds with which the first parts of a run in a virtual machine are tried.
+const FIRST_TRIES_IN_MACHINE: u64 = 3;
+/// Pauses between operations are shortened to this.
+const SHORT_PAUSE: Duration = Duration::from_millis(5);
+/// Pauses that remain when only the operations of the anomaly are kept.
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+/// By default, a smaller run is simulated with this number divided by its number of operations as the number of seeds: small
+/// runs take little time and depend more on the random delays.
+const OPERATIONS_PER_CANDIDATE: usize = 1_500;
+/// The largest number of operations and faults between which pauses are shortened.
+const MAX_PAUSES: usize = 80;
+
+impl RunResult {
+    /// Searches for the smallest run with the first anomaly of this one, for at most five minutes, or 15 in a virtual machine.
+    /// The result has a directory of its own.
+    ///
+    /// # Errors
+    /// If this run has no anomaly, or it did not occur again.
+    pub fn shrink(&self) -> Result<RunResult, HarnessError> {
+        let failed = |why| HarnessError::new(format!("shrink {}", self.run_directory.path.display()), why);
+        let search =
+            Search::new(self.test.clone(), &self.file, &self.history, &self.analysis, Limits::default());
+        let mut search = search.map_err(failed)?;
+        if !search.minimize(|_| {}) {
+            return Err(search.last_error.take().unwrap_or_else(|| failed(search.why_not_reproduced())));
+        }
+        let mut result = search.finish(&mut Silent)?;
+        result.write()?;
+        if !result.file.reproduce.is_empty() && portable::obstacle(&result.test.spec.on).is_none() {
+            Portable::write(&result.run_directory, &result.test.spec.system)?;
+        }
+        Ok(result)
+    }
+}
+
+/// When a search gives up.
+#[derive(Debug, Default)]
+pub struct Limits {
+    /// Its time; `None` to choose it by the target.
+    pub time: Option<Duration>,
+    /// The number of runs of a candidate; `None` to choose it by the target and the candidate.
+    pub tries: Option<u32>,
+    /// Ends it.
+    pub stop: Arc<AtomicBool>,
+}
+
+/// An anomaly, as far as it must be the same in a smaller run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct TargetAnomaly {
+    checker: String,
+    name: String,
+}
+
+/// The search for the smallest run with an anomaly.
+pub struct Search {
+    wanted: TargetAnomaly,
+    /// The smallest run so far.
+    pub best: Candidate,
+    /// What all runs share.
+    base: Test,
+    /// The number of runs that may end without the anomaly before a candidate is given up; `None` to choose it by the
+    /// candidate.
+    tries: Option<u32>,
+    limit: Instant,
+    pub stop: Arc<AtomicBool>,
+    /// Shows the progress.
+    status: fn(&str),
+    /// The last run on a real cluster that showed the anomaly; another one might not.
+    last_reproduction: Option<RunResult>,
+    /// Why the last run did not take place, if it failed.
+    pub last_error: Option<HarnessError>,
+    pub runs: u32,
+    /// The runs in virtual machines without the anomaly. They would be the same again.
+    failed: Vec<Candidate>,
+    /// Parts of the recorded run that may suffice in a virtual machine, the smallest first.
+    recorded_parts: Vec<Candidate>,
+}
+
+impl Search {
+    /// Prepares the search that begins with a run of `test`, which has this configuration, history and analysis.
+    ///
+    /// # Errors
+    /// If the run has no anomaly.
+    pub fn new(
+        test: Test,
+        file: &TestFile,
+        history: &History,
+        analysis: &Analysis,
+        limits: Limits,
+    ) -> Result<Search, String> {
+        let (report, anomaly) = first_anomaly(&analysis.reports)
+            .ok_or_else(|| format!("its verdict is {}, so there is no anomaly to keep", analysis.verdict))?;
+        let time_budget = if test.spec.on.is_vm() { TIME_BUDGET_IN_MACHINE } else { TIME_BUDGET };
+        let whole = Candidate {
+            seed: file.seed,
+            nodes: file.nodes,
+            clients: file.concurrency,
+            time: extension::recorded_time_limit(test.spec.time_limit, history),
+            operations: Operations::of(history, file.concurrency),
+            faults: Candidate::faults_of(history),
+        };
+        let without_parts = |spec: &mut TestSpec| {
+            *spec = TestSpec {
+                allow_missing: true,
+                ..spec.clone().following(Operations::default(), Faults::Default)
+            }
+        };
+        Ok(Search {
+            recorded_parts: found_anomaly::parts_of(&whole, report, &anomaly.name, history),
+            wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
+            best: whole,
+            base: test.with(without_parts),
+            tries: limits.tries,
+            limit: checkers::Budget::new(limits.time.unwrap_or(time_budget), 0).deadline,
+            stop: limits.stop,
+            status: |_| {},
+            last_reproduction: None,
+            last_error: None,
+            runs: 0,
+            failed: Vec::new(),
+        })
+    }
+
+    /// Returns the name of the anomaly.
+    pub fn anomaly(&self) -> &str {
+        &self.wanted.name
+    }
+
+    /// Searches, and passes the progress to `status`. Returns whether the anomaly has occurred again.
+    pub fn minimize(&mut self, status: fn(&str)) -> bool {
+        self.status = status;
+        self.reproduce().map(|first| self.leave_out(first)).is_some()
+    }
+
+    /// Returns the message for a search in which the anomaly did not occur again.
+    pub fn why_not_reproduced(&self) -> String {
+        if self.is_interrupted() {
+            return "interrupted before the anomaly occurred again, so there is no smaller run".to_owned();
+        }
+        let may = if self.base.spec.on.is_vm() { "repeats it exactly" } else { "may still repeat it" };
+        format!(
+            "the operations and faults of this run did not lead to the anomaly again in {} runs; `tribunal replay` {may}",
+            self.runs
+        )
+    }
+
+    /// Repeats the anomaly with the operations and faults of the recorded run.
+    fn reproduce(&mut self) -> Option<FoundAnomaly> {
+        let (whole, tries) = (self.best.clone(), self.tries);
+        if self.base.spec.on.is_vm() {
+            return self.reproduce_in_machine(whole.seed);
+        }
+        self.tries = Some(FIRST_TRIES.max(tries.unwrap_or(0)));
+        let first = self.accept(whole);
+        self.tries = tries;
+        first
+    }
+
+    /// Repeats the anomaly with one of the parts of the recorded run that may suffice. Each part is tried with one seed before
+    /// any is tried with another.
+    fn reproduce_in_machine(&mut self, seed: u64) -> Option<FoundAnomaly> {
+        let parts = std::mem::take(&mut self.recorded_parts);
+        let seeds = (0..FIRST_TRIES_IN_MACHINE).map(|number| seed.wrapping_add(number));
+        let mut candidates =
+            seeds.flat_map(|seed| parts.iter().map(move |part| Candidate { seed, ..part.clone() }));
+        candidates.find_map(|candidate| self.accept(candidate))
+    }
+
+    /// Leaves out parts until none can be left out any more.
+    fn leave_out(&mut self, first: FoundAnomaly) {
+        if !self.base.spec.on.is_vm() {
+            self.leave_out_unrelated(first);
+        }
+        loop {
+            let before = self.best.size();
+            self.leave_out_faults();
+            self.leave_out_operations();
+            self.leave_out_nodes();
+            let fewer = self.best.clone().with_fewest_clients();
+            if fewer != self.best {
+                self.accept(fewer);
+            }
+            let last = self.best.times().last().copied().unwrap_or(Time::ZERO);
+            let time = Duration::from_millis(last.0 / 1_000_000 + 10);
+            if time < self.best.time {
+                self.accept(Candidate { time, ..self.best.clone() });
+            }
+            self.shorten_pauses();
+            if self.best.size() == before || self.is_over() {
+                return;
+            }
+        }
+    }
+
+    /// Leaves out what follows the anomaly, and operations on other objects: most of them have nothing to do with it.
+    fn leave_out_unrelated(&mut self, first: FoundAnomaly) {
+        if let Some(last) = first.last {
+            let shorter = self.best.clone().truncate_after(last);
+            self.accept(shorter);
+        }
+        let parts = first.parts.map(|operations| Candidate { operations, ..self.best.clone() });
+        let mut candidates = parts.into_iter().flat_map(|part| [part.clone().compact(LONGEST_PAUSE), part]);
+        candidates.find(|part| part.size() < self.best.size() && self.accept(part.clone()).is_some());
+    }
+
+    fn leave_out_faults(&mut self) {
+        let faults = self.best.faults.clone();
+        minimize(&faults, |rest| {
+            let fewer = Candidate { faults: rest.to_vec(), ..self.best.clone() };
+            self.accept(fewer).is_some()
+        });
+    }
+
+    fn leave_out_operations(&mut self) {
+        let calls = self.best.operations.finale.clone();
+        minimize(&calls, |rest| {
+            let mut fewer = self.best.clone();
+            fewer.operations.finale = rest.to_vec();
+            self.accept(fewer).is_some()
+        });
+        let calls = self.best.operations.main.clone();
+        minimize(&calls, |rest| {
+            let mut fewer = self.best.clone();
+            fewer.operations.main = rest.to_vec();
+            self.accept(fewer).is_some()
+        });
+    }
+
+    /// Finds the smallest cluster. Nodes that join have the numbers after the first members, so these must all stay.
+    fn leave_out_nodes(&mut self) {
+        let changes_members =
+            |step: &nemesis::PlanStep| matches!(step.intent, Intent::Fault(Fault::Members { .. }));
+        if !self.best.faults.iter().any(changes_members) {
+            let mut sizes = 1..self.best.nodes;
+            sizes.find(|nodes| {
+                let fewer = self.best.clone().with_nodes(*nodes);
+                self.accept(fewer).is_some()
+            });
+        }
+    }
+
+    fn shorten_pauses(&mut self) {
+        let mut place = 0;
+        while self.best.times().len() <= MAX_PAUSES {
+            let times = self.best.times();
+            let Some(time) = times.get(place).copied() else { break };
+            let before = place.checked_sub(1).map_or(Time::ZERO, |before| times[before]);
+            let pause = time.since(before);
+            if pause > SHORT_PAUSE {
+                // All of it, or else half of it.
+                let shorter = self.best.clone().move_earlier(time, pause.saturating_sub(SHORT_PAUSE));
+                if self.accept(shorter).is_none() {
+                    let shorter = self.best.clone().move_earlier(time, pause / 2);
+                    self.accept(shorter);
+                }
+            }
+            place += 1;
+        }
+    }
+
+    /// Returns whether the search must end.
+    pub fn is_over(&self) -> bool {
+        Instant::now() >= self.limit || self.is_interrupted()
+    }
+
+    /// Returns whether it was stopped from outside.
+    pub fn is_interrupted(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    /// Makes a candidate the best one if its run shows the anomaly.
+    fn accept(&mut self, candidate: Candidate) -> Option<FoundAnomaly> {
+        let tries = self.tries.unwrap_or_else(|| match self.base.spec.on {
+            Target::Sim(_) => (OPERATIONS_PER_CANDIDATE / (candidate.size().0 + 20)).max(1) as u32,
+            Target::Vm(_) => 1,
+            _ => DEFAULT_TRIES,
+        });
+        let mut seeds = (0..tries).map(|number| candidate.seed.wrapping_add(u64::from(number)));
+        let (seed, found) = match self.base.spec.on.is_sim() {
+            true => self.simulate(&candidate, &seeds.collect::<Vec<_>>())?,
+            false => {
+                seeds.find_map(|seed| Some((seed, self.try_out(Candidate { seed, ..candidate.clone() })?)))?
+            }
+        };
+        self.best = Candidate { seed, ..candidate };
+        let (operations, faults) = self.best.size();
+        (self.status)(&format!("{operations} operations, {faults} faults after {} runs", self.runs));
+        Some(found)
+    }
+
+    /// Simulates a candidate with these seeds, on all processors. Returns the first seed that shows the anomaly.
+    fn simulate(&mut self, candidate: &Candidate, seeds: &[u64]) -> Option<(u64, FoundAnomaly)> {
+        if self.is_over() {
+            return None;
+        }
+        let (test, wanted, stop) = (self.test(candidate), &self.wanted, &*self.stop);
+        let attempt = |(number, seed): (usize, &u64)| {
+            let run = (Instant::now() < self.limit).then(|| test.clone().seed(*seed).simulate(stop))?;
+            let found = run.map(|run| wanted.find(&run.reports, &run.history, candidate.clients));
+            Some((number, found.transpose()?))
+        };
+        // A run that cannot take place, such as one of too few nodes, fails with every seed.
+        let first = seeds.par_iter().enumerate().find_map_first(attempt);
+        self.runs += first.as_ref().map_or(seeds.len(), |(number, _)| number + 1) as u32;
+        self.last_error = first.as_ref().and_then(|(_, found)| found.as_ref().err().cloned());
+        first.and_then(|(number, found)| Some((seeds[number], found.ok()?)))
+    }
+
+    /// Runs a candidate on a real cluster, and keeps the run if it shows the anomaly.
+    fn try_out(&mut self, candidate: Candidate) -> Option<FoundAnomaly> {
+        if self.is_over() || self.failed.contains(&candidate) {
+            return None;
+        }
+        self.runs += 1;
+        let ((operations, faults), runs) = (candidate.size(), self.runs);
+        (self.status)(&format!("run {runs}: trying {operations} operations, {faults} faults"));
+        // Most of these runs are deleted, so `latest` must not point to them.
+        let result =
+            self.test(&candidate).prepare().and_then(|test| test.unlinked().run(&mut Silent, &self.stop));
+        // A signal ends runs in virtual machines with an error.
+        if !self.is_interrupted() {
+            self.last_error = result.as_ref().err().cloned();
+        }
+        let result = result.ok();
+        let found = result
+            .as_ref()
+            .and_then(|run| self.wanted.find(&run.analysis.reports, &run.history, candidate.clients));
+        let superseded =
+            if found.is_some() { std::mem::replace(&mut self.last_reproduction, result) } else { result };
+        if let Some(RunResult { run_directory, .. }) = superseded {
+            let _ = fs::remove_dir_all(&run_directory.path);
+        }
+        if found.is_none() && self.base.spec.on.is_vm() {
+            self.failed.push(candidate);
+        }
+        found
+    }
+
+    /// Returns the test of a candidate.
+    fn test(&self, candidate: &Candidate) -> Test {
+        self.base.clone().seed(candidate.seed).nodes(candidate.nodes).time_limit(candidate.time).with(
+            |spec| {
+                spec.concurrency = Some(candidate.clients.to_string());
+                spec.faults = Faults::Plan(Input::Value(Plan(candidate.faults.clone())));
+                spec.operations = Some(Input::Value(candidate.operations.clone()));
+            },
+        )
+    }
+
+    /// Returns the smallest run, whose results are not yet written. A simulated one is repeated for that, with all observations.
+    ///
+    /// # Errors
+    /// If it cannot be repeated.
+    pub fn finish(mut self, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
+        let Some(result) = self.last_reproduction.take() else {
+            // A signal ended the search, not this run.
+            return self.test(&self.best).prepare()?.run(reporter, &AtomicBool::new(false));
+        };
+        if let Err(error) = result.run_directory.link_latest() {
+            reporter.warning(&error.to_string());
+        }
+        Ok(result)
+    }
+}
+
+impl TargetAnomaly {
+    /// Finds the anomaly in the reports on a history with this number of clients.
+    fn find(&self, reports: &[Report], history: &History, clients: u32) -> Option<FoundAnomaly> {
+        let of_checker = reports.iter().filter(|report| report.checker == self.checker);
+        let anomaly =
+            of_checker.flat_map(|report| &report.anomalies).find(|anomaly| anomaly.name == self.name)?;
+        Some(FoundAnomaly::new(anomaly, history, clients))
+    }
+}
+
+/// Returns the first anomaly that a client observed, or else any other.
+fn first_anomaly(reports: &[Report]) -> Option<(&Report, &Anomaly)> {
+    let invalid = reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+    invalid.flat_map(|report| report.anomalies.first().map(|anomaly| (report, anomaly))).next()
+}

@@ -1,0 +1,9 @@
+//! The results of a run as text, as a page and for CI systems. Nothing is printed here.
+
+pub mod anomaly_plots;
+pub mod fault_coverage;
+pub mod junit;
+pub mod markup;
+pub mod page;
+pub mod results;
+pub mod text;

@@ -1,0 +1,246 @@
+//! Packs operations and messages into columns of numbers, which a browser reads without parsing.
+
+use crate::store::observations::Message;
+use checkers::{Anomaly, Report};
+use history::{EventNumber, History, MessageKind, NodeId, Op, Outcome, Time};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::io::{self, Write};
+use std::ops::Range;
+
+/// The largest numbers of operations and messages on a page.
+const MAX_OPERATIONS: usize = 2_000_000;
+const MAX_MESSAGES: usize = 300_000;
+/// The largest number of characters of a call or result.
+const MAX_CHARACTERS: usize = 300;
+/// Stands for a missing number.
+const NONE: u32 = u32::MAX;
+
+/// The part of a history that the report page shows: all of it, unless there are too many operations.
+#[derive(Debug)]
+pub struct Window {
+    /// The operations, by their position.
+    operations: Range<usize>,
+    /// The time at which the shown part begins, in nanoseconds since the start of the run.
+    pub begin: Time,
+    /// The time at which the shown part ends, in nanoseconds since the start of the run.
+    pub end: Time,
+    /// The length of a tick in nanoseconds. Ticks are the unit of all times and durations in the packed columns.
+    pub tick: u64,
+    /// Whether the history has no times. Then `begin` and `end` are numbers of events instead.
+    pub is_timeless: bool,
+    /// A remark for the reader of the page, if it does not show the whole history.
+    pub note: Option<String>,
+}
+
+/// The operations of a history and the messages between nodes, packed as columns of numbers for the report page.
+#[derive(Debug, Default)]
+pub struct Columns {
+    /// Per operation: ticks since the previous one began, duration, process, first event, last event, object, node and
+    /// status.
+    operations: [Vec<u32>; 7],
+    /// Per message: ticks since the previous one was sent, duration, and sender, receiver and kind.
+    messages: [Vec<u32>; 3],
+    /// Per operation: process, node, call and result.
+    text: String,
+    /// For each event of an anomaly, the index of its operation in the columns.
+    places: BTreeMap<usize, u32>,
+    /// The names of the kinds of messages. Messages refer to them by index.
+    pub kinds: Vec<String>,
+    /// The nodes that occur in the operations and messages.
+    pub nodes: BTreeSet<NodeId>,
+}
+
+impl Window {
+    /// Selects the whole history. If it has more than 2,000,000 operations, selects that many around the first anomaly in
+    /// `reports`.
+    pub fn of(history: &History, reports: &[Report]) -> Window {
+        let count = history.ops().len();
+        let first =
+            reports.iter().flat_map(|report| &report.anomalies).find_map(|found| found.events.first());
+        let mut operations = 0..count;
+        if count > MAX_OPERATIONS {
+            let place = first.map_or(0, |event| places_before(history, *event));
+            let begin = place.saturating_sub(MAX_OPERATIONS / 2).min(count - MAX_OPERATIONS);
+            operations = begin..begin + MAX_OPERATIONS;
+        }
+        let time = |index: usize| history.entries().get(index).map(|entry| entry.time);
+        let begin_of = |place: usize| history.nth_op(place).and_then(|op| time(op.invoked));
+        let whole = operations.len() == count;
+        let begin = begin_of(operations.start).filter(|_| !whole).unwrap_or(Time::ZERO);
+        let last = history.entries().last().map_or(Time::ZERO, |entry| entry.time);
+        let end = begin_of(operations.end).unwrap_or(last).max(begin);
+        let note = (!whole).then(|| {
+            let (from, to) = (operations.start + 1, operations.end);
+            format!("The time line shows the operations {from} to {to} of {count}.")
+        });
+        // The longest time must fit into a column; 71 minutes are the limit for microseconds.
+        let length = end.0 - begin.0;
+        let tick = if length < u64::from(NONE) { 1 } else { (length / u64::from(NONE - 1) + 1).max(1_000) };
+        // Formats without times number the events instead.
+        let is_timeless = length <= 2 * history.len() as u64;
+        Window { operations, begin, end, tick, is_timeless, note }
+    }
+}
+
+/// Returns the number of operations that were invoked before this event.
+fn places_before(history: &History, event: usize) -> usize {
+    let (mut low, mut high) = (0, history.ops().len());
+    while low < high {
+        let middle = (low + high) / 2;
+        match history.nth_op(middle) {
+            Some(op) if op.invoked < event => low = middle + 1,
+            _ => high = middle,
+        }
+    }
+    low
+}
+
+impl Columns {
+    /// Packs the operations in `window`, and at most 300,000 of the messages: those nearest to the first anomaly in `reports`.
+    pub fn new(history: &History, window: &Window, reports: &[Report], messages: &[Message]) -> Columns {
+        let mut named: Vec<usize> = reports
+            .iter()
+            .flat_map(|report| &report.anomalies)
+            .flat_map(|anomaly| anomaly.events.iter().copied())
+            .collect();
+        named.sort_unstable();
+        named.dedup();
+        let mut columns = Columns::default();
+        let mut before = window.begin;
+        for place in window.operations.clone() {
+            let Some(op) = history.nth_op(place) else { break };
+            for event in [Some(op.invoked), op.completed].into_iter().flatten() {
+                if named.binary_search(&event).is_ok() {
+                    columns.places.insert(event, (place - window.operations.start) as u32);
+                }
+            }
+            before = columns.add(history, &op, window.tick, before);
+        }
+        let first = named.first().and_then(|event| history.entries().get(*event)).map(|entry| entry.time);
+        columns.add_messages(messages, window, first);
+        columns
+    }
+
+    /// Adds an operation. Returns when it began.
+    fn add(&mut self, history: &History, op: &Op<'_>, tick: u64, before: Time) -> Time {
+        let time = |event: usize| history.entries()[event].time;
+        let begin = time(op.invoked);
+        let ticks = |from: Time, to: Time| {
+            u32::try_from(to.0 / tick - (from.0 / tick).min(to.0 / tick)).unwrap_or(NONE - 1).min(NONE - 1)
+        };
+        let number = |event: usize| u32::try_from(EventNumber(event).number()).unwrap_or(NONE);
+        let status = match op.outcome {
+            Outcome::Ok(_) => 0,
+            Outcome::Fail(_) => 1,
+            Outcome::Unknown(_) => 2,
+        };
+        let row = [
+            ticks(before, begin),
+            op.completed.map_or(NONE, |event| ticks(begin, time(event))),
+            op.process.0,
+            number(op.invoked),
+            op.completed.map_or(NONE, number),
+            op.call.key().map_or(NONE, |key| u32::try_from(key.0).unwrap_or(NONE)),
+            u32::from(op.node.0) << 2 | status,
+        ];
+        self.operations.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
+        if op.node != NodeId(0) {
+            self.nodes.insert(op.node);
+        }
+        let node = if op.node == NodeId(0) { String::new() } else { op.node.to_string() };
+        let (call, result) = (one_line(&op.call.to_string()), one_line(&op.outcome.to_string()));
+        let _ = writeln!(self.text, "{}\t{node}\t{call}\t{result}", one_line(&op.process.to_string()));
+        begin
+    }
+
+    fn add_messages(&mut self, messages: &[Message], window: &Window, first: Option<Time>) {
+        let near = first.map_or(0, |time| messages.partition_point(|message| message.0 < time));
+        let begin = near.saturating_sub(MAX_MESSAGES / 2).min(messages.len().saturating_sub(MAX_MESSAGES));
+        let mut kinds: Vec<MessageKind> = Vec::new();
+        let mut before = window.begin.0 / window.tick;
+        for (sent, arrives, from, to, kind) in messages.iter().skip(begin).take(MAX_MESSAGES) {
+            let number = kinds.iter().position(|known| known == kind).unwrap_or_else(|| {
+                kinds.push(*kind);
+                kinds.len() - 1
+            });
+            let at = sent.0 / window.tick;
+            let took = arrives.map_or(NONE, |time| (time.0 / window.tick).saturating_sub(at) as u32);
+            let route = u32::from(from.0) | u32::from(to.0) << 8 | (number as u32) << 16;
+            let row = [at.saturating_sub(before) as u32, took, route];
+            self.messages.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
+            before = at.max(before);
+            self.nodes.extend([from, to]);
+        }
+        self.kinds = kinds.iter().map(MessageKind::to_string).collect();
+    }
+
+    /// Returns the number of packed operations.
+    pub fn operations(&self) -> usize {
+        self.operations[0].len()
+    }
+
+    /// Returns the number of packed messages.
+    pub fn messages(&self) -> usize {
+        self.messages[0].len()
+    }
+
+    /// Returns the indexes of the anomaly's operations in the columns, ascending.
+    pub fn indexes_of(&self, anomaly: &Anomaly) -> Vec<u32> {
+        let mut places: Vec<u32> =
+            anomaly.events.iter().filter_map(|event| self.places.get(event)).copied().collect();
+        places.sort_unstable();
+        places.dedup();
+        places
+    }
+
+    /// Returns the operations that the anomaly refers to, as far as the page shows them.
+    pub fn ops_of<'h>(&self, anomaly: &Anomaly, history: &'h History, window: &Window) -> Vec<Op<'h>> {
+        let places = self.indexes_of(anomaly).into_iter();
+        places.filter_map(|place| history.nth_op(window.operations.start + place as usize)).collect()
+    }
+
+    /// Writes the columns to `to` as the script of the page reads them, and then a line of text for each operation.
+    ///
+    /// # Errors
+    /// Those of `to`.
+    pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
+        for column in self.operations.iter().chain(&self.messages) {
+            let bytes: Vec<u8> = column.iter().flat_map(|value| value.to_le_bytes()).collect();
+            to.write_all(&bytes)?;
+        }
+        to.write_all(self.text.as_bytes())
+    }
+}
+
+/// Returns the beginning of the text, with spaces instead of line breaks and tabs.
+fn one_line(text: &str) -> String {
+    let plain = |c: char| if c.is_control() { ' ' } else { c };
+    match text.char_indices().nth(MAX_CHARACTERS) {
+        Some((end, _)) => text[..end].chars().map(plain).chain(['…']).collect(),
+        None if text.contains(char::is_control) => text.chars().map(plain).collect(),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Call, Event, Key, ProcessId};
+    use std::time::Duration;
+
+    #[test]
+    fn times_of_a_run_of_many_hours_fit_into_the_columns() {
+        let (mut history, late) = (History::new(), Time::from_secs(100_000));
+        let call = Call::Read { key: Key(0) };
+        history.push(late, Event::Invoke { process: ProcessId(0), node: NodeId(1), call }).unwrap();
+        let kind: MessageKind = "append".parse().unwrap();
+        let messages = [(late, None, NodeId(1), NodeId(2), kind)];
+        let window = Window::of(&history, &[]);
+        let columns = Columns::new(&history, &window, &[], &messages);
+        for ticks in [columns.operations[0][0], columns.messages[0][0]] {
+            let time = Time(u64::from(ticks) * window.tick);
+            assert!(late.since(time) < Duration::from_millis(1), "{time} instead of {late}");
+        }
+    }
+}

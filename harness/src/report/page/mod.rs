@@ -1,0 +1,369 @@
+//! `report.html`: one file that explains a history in a browser, without network access.
+//!
+//! It consists of `page.html`, `page.css`, `page.js` and the data, a gzip stream in base64: the length of the following
+//! JSON as a `u32`, the JSON padded to four bytes, the columns of operations and messages (`columns.rs`), and a line of
+//! text for each operation. All numbers are little-endian.
+
+mod columns;
+mod leases;
+mod node_states;
+
+use crate::check::analyze::{Analysis, AnomalyEvent};
+use crate::check::fault_results::FaultAttempt;
+use crate::report::markup::escaped;
+use crate::store::clocks;
+use crate::store::node_logs::{self, LogLine};
+use crate::store::observations::Observations;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use checkers::{Anomaly, Report, Verdict};
+use columns::{Columns, Window};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use history::{Event, EventNumber, History, NodeId, Op, Time};
+use node_states::{Involved, NodeState};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The largest number of anomalies on a page, and of those that are drawn.
+const MAX_ANOMALIES: usize = 60;
+const MAX_PICTURES: usize = 24;
+/// The largest number of events that are listed for an anomaly, and of characters of each.
+const MAX_EVENTS: usize = 300;
+const MAX_CHARACTERS: usize = 2_000;
+
+/// What the report page of a run shows besides its history and its verdict.
+#[derive(Debug, Default)]
+pub struct ReportPage {
+    /// The title of the page, such as the system and the workload.
+    pub title: String,
+    /// Properties of the run, such as its seed, by name.
+    pub facts: Vec<(&'static str, String)>,
+    /// The command that repeats the run; `None` if it is not known.
+    pub reproduce: Option<String>,
+    /// The number of clients; `None` if it is not known.
+    pub clients: Option<u32>,
+    /// Whether clients sent unanswered operations to other nodes, too. The history names only the first node of each.
+    pub retry: bool,
+    /// What to call the nodes in `observations.leaders`, such as `leader` or `coordinator`.
+    pub leader_name: &'static str,
+    /// The leaders, terms and messages that were observed.
+    pub observations: Observations,
+    /// The readings of the nodes' clocks.
+    pub clocks: Vec<clocks::ClockRecord>,
+    /// The run directory, from which the logs of the nodes are read; `None` to show no logs.
+    pub run: Option<PathBuf>,
+}
+
+impl ReportPage {
+    /// Returns the page as HTML, with the history and the result of checking it.
+    ///
+    /// # Errors
+    /// If the data for the page is too large or cannot be compressed.
+    pub fn render(&self, analysis: &Analysis, history: &History) -> io::Result<String> {
+        let window = Window::of(history, &analysis.reports);
+        let columns = Columns::new(history, &window, &analysis.reports, &self.observations.messages);
+        let meta = self.meta(analysis, history, &window, &columns).to_string();
+        // Large histories would take longer to compress than to check.
+        let level = if columns.operations() > 100_000 { Compression::fast() } else { Compression::default() };
+        let mut packed = GzEncoder::new(Vec::new(), level);
+        packed.write_all(&u32::try_from(meta.len()).map_err(io::Error::other)?.to_le_bytes())?;
+        packed.write_all(meta.as_bytes())?;
+        packed.write_all(&vec![0; meta.len().next_multiple_of(4) - meta.len()])?;
+        columns.write(&mut packed)?;
+        let data = BASE64_STANDARD.encode(packed.finish()?);
+        let title = escaped(&self.title);
+        let page = include_str!("page.html")
+            .replace("{{TITLE}}", &format!("{}: {title}", analysis.verdict))
+            .replace("{{STYLE}}", include_str!("page.css"))
+            .replace("{{SCRIPT}}", include_str!("page.js"));
+        // Last, because a replacement would search it.
+        Ok(page.replacen("{{DATA}}", &data, 1))
+    }
+
+    fn meta(&self, analysis: &Analysis, history: &History, window: &Window, columns: &Columns) -> Value {
+        let at = |time: Time| seconds(time);
+        let retried = self.retry.then(|| RETRY_NOTE.to_owned());
+        let notes: Vec<&String> = window.note.iter().chain(&analysis.torn).chain(&retried).collect();
+        let found: usize = analysis.reports.iter().map(|report| report.anomalies.len()).sum();
+        let entries = history.entries();
+        let phases = entries.iter().filter_map(|entry| match &entry.event {
+            Event::Phase(phase) => Some((phase.to_string(), at(entry.time))),
+            _ => None,
+        });
+        let exits = entries.iter().filter_map(|entry| match &entry.event {
+            Event::Died { node, how } => Some((at(entry.time), node.0, how)),
+            _ => None,
+        });
+        let reports = analysis.reports.iter().map(|report| {
+            let (checker, verdict) = (&report.checker, report.verdict);
+            json!({"checker": checker, "verdict": verdict, "summary": report.summary, "measures": report.measures})
+        });
+        let leaders = self.observations.leaders.iter().map(|(time, nodes)| json!([at(*time), nodes]));
+        let terms = self.observations.terms.iter().map(|(time, node, term)| (at(*time), node.0, *term));
+        let clocks = self.clocks.iter().map(|row| (at(row.time), row.node.0, row.ahead_ns as f64 / 1e9));
+        json!({
+            "verdict": analysis.verdict,
+            "title": self.title,
+            "facts": self.facts,
+            "reproduce": self.reproduce,
+            "notes": notes,
+            "clients": self.clients,
+            "retry": self.retry,
+            "begin": at(window.begin),
+            "end": at(window.end),
+            "tick": window.tick as f64 / 1e9,
+            "operations": columns.operations(),
+            "messages": columns.messages(),
+            "kinds": columns.kinds,
+            "nodes": self.nodes(analysis, history, columns),
+            "phases": phases.collect::<Vec<_>>(),
+            "exits": exits.collect::<Vec<_>>(),
+            "leaders": leaders.collect::<Vec<_>>(),
+            "leader": self.leader_name,
+            "terms": terms.collect::<Vec<_>>(),
+            "clocks": clocks.collect::<Vec<_>>(),
+            "logs": self.logs(history, window, &analysis.reports),
+            "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
+            "reports": reports.collect::<Vec<_>>(),
+            "anomalies": anomalies(self, analysis, history, window, columns),
+            "timeless": window.is_timeless,
+            "more": found.saturating_sub(MAX_ANOMALIES),
+        })
+    }
+
+    /// Returns every node about which the page shows something. With few clients, some nodes have no operations.
+    fn nodes(&self, analysis: &Analysis, history: &History, columns: &Columns) -> BTreeSet<NodeId> {
+        let exited = history.entries().iter().filter_map(|entry| match &entry.event {
+            Event::Died { node, .. } => Some(node),
+            _ => None,
+        });
+        let leaders = self.observations.leaders.iter().flat_map(|(_, nodes)| nodes);
+        let terms = self.observations.terms.iter().map(|(_, node, _)| node);
+        let clocks = self.clocks.iter().map(|row| &row.node);
+        let faulty = analysis.faults.iter().flat_map(|attempt| &attempt.victims);
+        let observed = exited.chain(leaders).chain(terms).chain(clocks).chain(faulty);
+        columns.nodes.iter().chain(observed).copied().collect()
+    }
+}
+
+/// The remark on pages of runs with `--retry`.
+const RETRY_NOTE: &str = "Clients sent unanswered and rejected operations to other nodes, too (--retry). This page names the node to \
+                          which each operation was sent first.";
+
+/// The period before and after an anomaly from which logs are shown.
+const LOGS_AROUND: Duration = Duration::from_secs(30);
+
+impl ReportPage {
+    /// Returns the lines of the nodes' logs around the first anomaly, or of the whole run.
+    fn logs(&self, history: &History, window: &Window, reports: &[Report]) -> Vec<(f64, u16, String)> {
+        let (Some(run), Some(epoch)) = (&self.run, self.observations.epoch_ns) else { return Vec::new() };
+        let first =
+            reports.iter().flat_map(|report| &report.anomalies).find_map(|found| found.events.first());
+        let near = first.and_then(|event| history.entries().get(*event)).map(|entry| entry.time);
+        let period = near.map_or(window.begin..=window.end, |time| {
+            Time(time.0.saturating_sub(LOGS_AROUND.as_nanos() as u64))..=time + LOGS_AROUND
+        });
+        let lines = node_logs::read(run, epoch, &period).into_iter();
+        lines.map(|LogLine { time, node, text }| (seconds(time), node.0, text)).collect()
+    }
+
+    /// Returns for each anomaly the states of the nodes that took part in it.
+    fn node_states(&self, involved: &[Option<Involved>], faults: &[FaultAttempt]) -> Vec<Vec<NodeState>> {
+        let ends: Vec<Time> = involved.iter().map(|of| of.as_ref().map_or(Time::ZERO, |of| of.to)).collect();
+        let mut logs = BTreeMap::new();
+        if let (Some(run), Some(epoch)) = (&self.run, self.observations.epoch_ns) {
+            for node in involved.iter().flatten().flat_map(|of| &of.nodes) {
+                logs.entry(*node).or_insert_with(|| node_logs::last_lines(run, epoch, *node, &ends));
+            }
+        }
+        let states = |(place, of): (usize, &Option<Involved>)| {
+            let log = |node| logs.get(&node).map(|lines| lines[place].clone()).unwrap_or_default();
+            Some(of.as_ref()?.states(&self.observations, self.leader_name, faults, log))
+        };
+        involved.iter().enumerate().map(states).map(Option::unwrap_or_default).collect()
+    }
+}
+
+fn seconds(time: Time) -> f64 {
+    time.0 as f64 / 1e9
+}
+
+fn fault(attempt: &FaultAttempt) -> Value {
+    json!({
+        "kind": attempt.kind,
+        "fault": attempt.fault,
+        "from": seconds(attempt.at),
+        "to": attempt.until.map(seconds),
+        "result": attempt.result,
+        "evidence": attempt.evidence,
+        "nodes": attempt.victims,
+    })
+}
+
+/// Returns the anomalies, those of the worst reports first.
+fn anomalies(
+    page: &ReportPage,
+    analysis: &Analysis,
+    history: &History,
+    window: &Window,
+    columns: &Columns,
+) -> Vec<Value> {
+    let invalid = analysis.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+    let all = invalid.flat_map(|report| report.anomalies.iter().map(|anomaly| (&report.checker, anomaly)));
+    let all = all.take(MAX_ANOMALIES);
+    let involved = all.clone().map(|(_, anomaly)| {
+        Involved::of(anomaly, &columns.ops_of(anomaly, history, window), history, &page.observations)
+    });
+    let involved: Vec<Option<Involved>> = involved.collect();
+    let states = page.node_states(&involved, &analysis.faults);
+    let one = |(place, (checker, anomaly)): (usize, (&String, &Anomaly))| {
+        let ops = columns.ops_of(anomaly, history, window);
+        let events = rows(analysis, history, anomaly, &ops, page.retry);
+        // Without its operations, a picture would show only others.
+        let drawn = place < MAX_PICTURES && !ops.is_empty();
+        let leases =
+            if drawn && !window.is_timeless { leases::draw(anomaly, &ops, history) } else { String::new() };
+        let at = anomaly.events.first().and_then(|event| history.entries().get(*event));
+        json!({
+            "checker": checker,
+            "name": anomaly.name,
+            "key": anomaly.key.map(|key| key.to_string()),
+            "rule": anomaly.rule(),
+            "story": anomaly.story,
+            "more": events.len().saturating_sub(MAX_EVENTS),
+            "events": events.into_iter().take(MAX_EVENTS).collect::<Vec<_>>(),
+            "ops": columns.indexes_of(anomaly),
+            "at": at.map(|entry| seconds(entry.time)),
+            "period": involved[place].as_ref().map(|of| [of.from.to_string(), of.to.to_string()]),
+            "nodes": states[place],
+            "svg": if drawn { leases + &anomaly.svg_without_explanation(history) } else { String::new() },
+        })
+    };
+    all.enumerate().map(one).collect()
+}
+
+/// Returns a row for each operation of the anomaly, with its result, and for each other event: number, time, client and node,
+/// what was requested, and the result.
+fn rows(
+    analysis: &Analysis,
+    history: &History,
+    anomaly: &Anomaly,
+    ops: &[Op<'_>],
+    retry: bool,
+) -> Vec<Value> {
+    let mut rows: Vec<(usize, Value)> = ops
+        .iter()
+        .map(|op| {
+            let first = if retry { " first" } else { "" };
+            let node = if op.node == NodeId(0) { String::new() } else { format!(" → {}{first}", op.node) };
+            let (call, result) = (shortened(&op.call.to_string()), shortened(&op.outcome.to_string()));
+            let at = history.entries()[op.invoked].time.to_string();
+            let number = EventNumber(op.invoked).number();
+            (op.invoked, json!([number, at, format!("{}{node}", op.process), call, result]))
+        })
+        .collect();
+    let belongs = |event: usize| ops.iter().any(|op| op.invoked == event || op.completed == Some(event));
+    for event in anomaly.events.iter().copied().filter(|event| !belongs(*event)) {
+        if let Ok(place) = analysis.anomaly_events.binary_search_by_key(&event, |event| event.index) {
+            let AnomalyEvent { at, event: text, .. } = &analysis.anomaly_events[place];
+            rows.push((event, json!([EventNumber(event).number(), at, "", shortened(text), ""])));
+        }
+    }
+    rows.sort_by_key(|(event, _)| *event);
+    rows.into_iter().map(|(_, row)| row).collect()
+}
+
+/// Returns the beginning of a long text.
+fn shortened(text: &str) -> String {
+    match text.char_indices().nth(MAX_CHARACTERS) {
+        Some((end, _)) => format!("{} … ({} bytes)", &text[..end], text.len()),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::analyze::{self, CheckSpec};
+    use flate2::read::GzDecoder;
+    use history::text;
+    use std::io::Read;
+    use std::time::Duration;
+
+    /// Returns the JSON and everything after it.
+    fn unpacked(page: &str) -> (Value, Vec<u8>) {
+        let data = page.split("application/octet-stream\">").nth(1).unwrap().split('<').next().unwrap();
+        let mut bytes = Vec::new();
+        let packed = BASE64_STANDARD.decode(data).unwrap();
+        GzDecoder::new(&packed[..]).read_to_end(&mut bytes).unwrap();
+        let length = u32::from_le_bytes(bytes[..4].try_into().unwrap()) as usize;
+        let meta = serde_json::from_slice(&bytes[4..4 + length]).unwrap();
+        (meta, bytes.split_off(4 + length.next_multiple_of(4)))
+    }
+
+    fn render(page: &ReportPage, written: &str) -> String {
+        let history = text::parse(written).unwrap();
+        let spec = CheckSpec::for_plain_history();
+        let analysis =
+            analyze::analyze_history(&history, &spec, Duration::from_secs(9), analyze::DEFAULT_MEMORY_LIMIT)
+                .unwrap();
+        page.render(&analysis, &history).unwrap()
+    }
+
+    #[test]
+    fn a_page_has_the_anomaly_its_picture_and_every_operation() {
+        let page = ReportPage { title: "</script><b>".to_owned(), ..ReportPage::default() };
+        let page = render(&page, "A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]; D:wx3[6,?]");
+        assert_eq!(page.matches("</script>").count(), 2, "the title cannot end the script");
+        let (meta, rest) = unpacked(&page);
+        let anomaly = &meta["anomalies"][0];
+        assert_eq!((&anomaly["name"], &anomaly["key"]), (&json!("stale read"), &json!("k0")));
+        assert_eq!(anomaly["ops"], json!([0, 1, 2]));
+        assert_eq!(
+            anomaly["events"][2],
+            json!([4, "0.000s", "p2 → n1", "read k0", "ok 1"]),
+            "with its result"
+        );
+        assert!(anomaly["svg"].as_str().unwrap().contains("data-event=\"4\""), "{anomaly}");
+        assert_eq!((&meta["operations"], &meta["messages"]), (&json!(4), &json!(0)));
+        let lines = String::from_utf8(rest[4 * 7 * 4..].to_vec()).unwrap();
+        assert_eq!(lines.lines().nth(2), Some("p2\tn1\tread k0\tok 1"));
+        assert_eq!(lines.lines().count(), 4);
+    }
+
+    #[test]
+    fn an_empty_history_has_a_page() {
+        let page = render(&ReportPage::default(), "");
+        assert_eq!(unpacked(&page).0["operations"], json!(0));
+    }
+
+    #[test]
+    fn a_node_without_operations_is_shown() {
+        let observations =
+            Observations { leaders: vec![(Time::ZERO, vec![NodeId(4)])], ..Observations::default() };
+        let page = ReportPage { observations, ..ReportPage::default() };
+        assert_eq!(unpacked(&render(&page, "A:wx1[0,1]")).0["nodes"], json!([1, 4]));
+    }
+
+    #[test]
+    fn the_nodes_of_an_anomaly_are_those_of_its_operations_and_the_leaders() {
+        let leaders = vec![(Time::ZERO, vec![NodeId(4)]), (Time::from_secs(9), vec![NodeId(5)])];
+        let observations = Observations { leaders, ..Observations::default() };
+        let page = ReportPage { observations, leader_name: "primary", ..ReportPage::default() };
+        let (meta, _) = unpacked(&render(&page, "A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]"));
+        let state = |node, role| json!({"node": node, "role": [role], "term": "", "faults": [], "log": []});
+        assert_eq!(meta["anomalies"][0]["nodes"], json!([state(1, "not primary"), state(4, "primary")]));
+    }
+
+    #[test]
+    fn a_retried_operation_may_have_been_executed_by_another_node() {
+        let page = ReportPage { retry: true, ..ReportPage::default() };
+        let (meta, _) = unpacked(&render(&page, "A:wx1[0,1]; B:wx2[2,3]; C:rx1[4,5]"));
+        assert_eq!(meta["anomalies"][0]["events"][0][2], json!("p0 → n1 first"));
+        assert_eq!(meta["notes"], json!([RETRY_NOTE]));
+    }
+}

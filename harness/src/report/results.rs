@@ -1,0 +1,170 @@
+//! Writes the results of a run into its directory: `verdict.json`, `junit.xml` and `report.html`.
+
+use crate::check::analyze::Analysis;
+use crate::report::junit;
+use crate::report::page::ReportPage;
+use crate::spec::command;
+use crate::store::clocks;
+use crate::store::observations::Observations;
+use crate::store::run_directory::{RunDirectory, TestFile};
+use cluster::HarnessError;
+use history::History;
+use std::fs;
+
+/// The name of the report page in the run directory.
+pub const PAGE: &str = "report.html";
+
+/// Writes the results of a run into its directory `run`: `verdict.json`, `junit.xml` and `report.html`.
+///
+/// # Errors
+/// If a file cannot be written. The other files are written nevertheless.
+pub fn write(
+    run: &RunDirectory,
+    test: &TestFile,
+    analysis: &Analysis,
+    history: &History,
+) -> Result<(), HarnessError> {
+    let verdict = run.write_json("verdict.json", analysis);
+    let suites = junit::document(&[(suite_name(test), analysis)]);
+    let junit = run.write("junit.xml", suites.as_bytes());
+    verdict.and(junit).and(write_page(run, test, analysis, history))
+}
+
+/// Writes `junit.xml` with an error of the harness, and the results of the checkers if there are any. Without it, a CI system
+/// would show no test at all, or only passed ones. Does nothing if the run never began.
+pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &HarnessError) {
+    if let Ok(Some(test)) = run.read_test_file() {
+        // The caller reports the first error.
+        let _second =
+            run.write("junit.xml", junit::with_error(&suite_name(&test), analysis, error).as_bytes());
+    }
+}
+
+/// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given. GitLab ignores all but
+/// the first test case of a name. A random seed would change the names with each pipeline.
+fn suite_name(test: &TestFile) -> String {
+    let given = |option: &str| {
+        let mut words = test.argv.iter().skip_while(|word| word.split('=').next() != Some(option));
+        let joined = words.next()?.split_once('=').map(|(_, value)| value);
+        joined.or_else(|| words.next().map(String::as_str))
+    };
+    let parts = [("faults", "--nemesis"), ("seed", "--seed")]
+        .map(|(what, option)| given(option).map_or_else(String::new, |value| format!(", {what} {value}")));
+    test.title() + &parts.concat()
+}
+
+fn write_page(
+    run: &RunDirectory,
+    test: &TestFile,
+    analysis: &Analysis,
+    history: &History,
+) -> Result<(), HarnessError> {
+    let (path, page) = (run.path.join(PAGE), page(run, test).render(analysis, history));
+    let page = page.map_err(|error| HarnessError::new(format!("write {}", path.display()), error))?;
+    run.write(PAGE, page.as_bytes())
+}
+
+/// Collects what the report page shows of a run besides its history and verdict, from its directory `run` and its
+/// configuration.
+pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
+    let reproduce = !test.reproduce.is_empty();
+    // Workloads with a single level have no name for it.
+    let level = test.expect.clone().filter(|level| level != workloads::SINGLE_LEVEL);
+    ReportPage {
+        title: test.title(),
+        facts: vec![
+            ("nodes", test.nodes.to_string()),
+            ("clients", test.concurrency.to_string()),
+            ("seed", test.seed.to_string()),
+            ("checked for", level.unwrap_or_else(|| "all rules of the workload".to_owned())),
+            ("started", readable(&test.started)),
+            ("Tribunal", test.version.clone()),
+        ],
+        reproduce: reproduce.then(|| format!("tribunal {}", command::quote_for_shell(&test.reproduce))),
+        clients: Some(test.concurrency),
+        retry: test.retry,
+        leader_name: leader_name(&test.system),
+        observations: Observations::read(&run.path),
+        clocks: clocks::read(&run.path),
+        run: Some(run.path.clone()),
+    }
+}
+
+/// Returns what a system calls the nodes that report to be leader. If each node serves its own clients, all of them do.
+fn leader_name(system: &str) -> &'static str {
+    match system {
+        "abd" | "gossip" | "paxos" | "paxos-commit" | "three-phase" | "two-phase" => "coordinator",
+        "primary-backup" | "primary-backup-async" | "viewstamped" => "primary",
+        "sharded" => "leader of a shard",
+        _ => "leader",
+    }
+}
+
+/// Separates the parts of a start time such as `20260314T092653.589`.
+fn readable(started: &str) -> String {
+    match (started.get(..4), started.get(4..6), started.get(6..8), started.get(9..11), started.get(11..13)) {
+        (Some(year), Some(month), Some(day), Some(hour), Some(minute)) => {
+            format!("{year}-{month}-{day} {hour}:{minute}")
+        }
+        _ => started.to_owned(),
+    }
+}
+
+/// Deletes the data directories of the nodes. Their logs remain.
+///
+/// # Errors
+/// If a directory cannot be deleted.
+pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
+    let nodes = fs::read_dir(run.path.join("nodes")).into_iter().flatten().flatten();
+    for data in nodes.map(|node| node.path().join("data")).filter(|data| data.is_dir() && !data.is_symlink())
+    {
+        fs::remove_dir_all(&data)
+            .map_err(|error| HarnessError::new(format!("delete {}", data.display()), error))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster::Cluster;
+    use history::{Rng, Time};
+    use protocols::catalog::{PROTOCOLS, Visitor, visit};
+    use protocols::{Options, Protocol};
+    use sim::Simulation;
+
+    /// Returns the number of nodes that report to be leader after a while without faults.
+    struct CountLeaders;
+
+    impl Visitor for CountLeaders {
+        type Out = usize;
+
+        fn visit<P: Protocol>(self) -> usize {
+            let mut cluster = Simulation::<P>::new(5, 0, Options::default(), &Rng::new(1));
+            cluster.start().unwrap();
+            while cluster.next(Time::from_secs(5)).unwrap().is_some() {}
+            cluster.primaries().len()
+        }
+    }
+
+    #[test]
+    fn runs_with_other_faults_or_seeds_have_other_names_in_ci_systems() {
+        let recorded = include_str!("../../tests/version-0.1/valid/test.json");
+        let mut test: TestFile = serde_json::from_str(recorded).unwrap();
+        for (words, more) in [
+            ("tribunal test raft --on sim", ""),
+            ("tribunal test raft --seed 7 --on sim --nemesis=kill,pause", ", faults kill,pause, seed 7"),
+        ] {
+            test.argv = words.split(' ').map(str::to_owned).collect();
+            assert_eq!(suite_name(&test), format!("raft on sim, workload register{more}"));
+        }
+    }
+
+    #[test]
+    fn only_a_single_node_is_called_the_leader() {
+        for entry in PROTOCOLS {
+            let is_single = visit(entry.name, CountLeaders) == Some(1);
+            assert_eq!(["leader", "primary"].contains(&leader_name(entry.name)), is_single, "{}", entry.name);
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! The configuration and the result of a run or a check, as text.
+
+use crate::check::analyze::Analysis;
+use crate::check::check_file::CheckedFile;
+use crate::check::fault_results::{FaultAttempt, FaultCounts};
+use crate::report::fault_coverage;
+use crate::report::results;
+use crate::spec::command;
+use crate::store::run_directory::TestFile;
+use checkers::{Anomaly, Report, Verdict};
+use history::formats::Format;
+use history::{EventNumber, FaultKind};
+use std::fmt::Write as _;
+use std::io::{IsTerminal, stdout};
+use std::path::Path;
+
+/// The number of anomalies that are printed in full; verdict.json has all of them.
+const SHOWN_ANOMALIES: usize = 3;
+/// The number of events that are printed for one anomaly.
+const SHOWN_EVENTS: usize = 24;
+/// The number of characters that are printed of one event; histories have the rest.
+const SHOWN_CHARACTERS: usize = 400;
+/// The line width of explanations.
+const WIDTH: usize = 100;
+
+/// Returns the configuration of a run before it starts. `auto_reason` is why `--on auto` chose local processes instead of
+/// network namespaces; `None` if it did not. `path` is the run directory.
+pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String {
+    let bug = file.bug.as_ref().map(|bug| format!(" with the bug {bug}")).unwrap_or_default();
+    let auto_reason = auto_reason.map(|why| format!(" (not on netns: {why})")).unwrap_or_default();
+    let interval = file.nemesis_interval_ms;
+    let swarm = format!("swarm: this seed injects {}, about every {interval} ms\n", file.nemesis_list);
+    let swarm = if file.swarm { swarm } else { String::new() };
+    format!(
+        "{}{bug} on {}{auto_reason}: {} nodes, {} clients, workload {}, seed {}\n{swarm}run directory: {}\n",
+        file.system,
+        file.target,
+        file.nodes,
+        file.concurrency,
+        file.workload,
+        file.seed,
+        path.display()
+    )
+}
+
+/// Returns the result of a run of `tribunal test`, whose run directory is `path`.
+pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
+    let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
+    page += &fault_coverage::reasons(analysis, file);
+    for (kind, why) in &file.missing {
+        let _ = writeln!(page, "missing:    {kind}: {why}");
+    }
+    if !file.reproduce.is_empty() {
+        let _ = writeln!(page, "reproduce:  tribunal {}", command::quote_for_shell(&file.reproduce));
+    }
+    if !matches!(file.target.as_str(), "sim" | "vm") {
+        let _ = writeln!(
+            page,
+            "            (repeats operations and faults; the timing of real processes differs)"
+        );
+    }
+    let drawn = path.join(results::PAGE);
+    if drawn.exists() {
+        let _ = writeln!(page, "report:     {}", drawn.display());
+    }
+    let _ = writeln!(page, "stored in:  {}", path.display());
+    page
+}
+
+/// Returns a line with the name of a file and its verdict.
+pub fn headline(name: &str, analysis: &Analysis) -> String {
+    format!("{name}: {}\n", colored(analysis.verdict, &analysis.verdict.to_string().to_uppercase()))
+}
+
+/// Returns the result of `tribunal check --workload` for a history without a `test.json`.
+pub fn analysis(analysis: &Analysis) -> String {
+    summary_text(analysis, "")
+}
+
+/// Returns the result of checking the file `name` against models: one line, then the explanation of each anomaly.
+pub fn checked_file(name: &str, checked: &CheckedFile) -> String {
+    let analysis = &checked.analysis;
+    let guessed = if checked.guessed { ", guessed from its operations" } else { "" };
+    let verdict = colored(analysis.verdict, &analysis.verdict.to_string().to_uppercase());
+    let mut page = format!(
+        "{name}: {verdict} — {} ({}{guessed}), {} events\n",
+        checked.models.join(" and "),
+        checked.format().unwrap_or("node logs"),
+        with_separators(analysis.events as u64),
+    );
+    let is_tribunal_format = checked.format() == Some(Format::Jsonl.name());
+    for report in
+        analysis.reports.iter().filter(|report| !is_tribunal_format || report.verdict != Verdict::Valid)
+    {
+        push_wrapped(&mut page, &format!("{}: {}", report.checker, report.summary));
+    }
+    for remark in checked.warnings.iter().chain(&analysis.torn) {
+        push_wrapped(&mut page, remark);
+    }
+    if analysis.verdict == Verdict::Invalid {
+        page.push('\n');
+    }
+    for report in &analysis.reports {
+        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &|_| None);
+    }
+    page
+}
+
+/// Returns the full explanation of a check's result, with every anomaly. `drawn` lists the plots by index of report,
+/// index of anomaly and file name.
+pub fn explanation(analysis: &Analysis, drawn: &[(usize, usize, String)]) -> String {
+    let mut page = format!("{}\n\n", analysis.verdict);
+    for report in &analysis.reports {
+        push_wrapped(&mut page, &format!("{}: {}: {}", report.checker, report.verdict, report.summary));
+        for (name, value) in &report.measures {
+            push_wrapped(&mut page, &format!("  {name}: {value}"));
+        }
+    }
+    page.push('\n');
+    for (at, report) in analysis.reports.iter().enumerate() {
+        let file = |number: usize| {
+            let shows = |(report, anomaly, _): &&(usize, usize, String)| (*report, *anomaly) == (at, number);
+            drawn.iter().find(shows).map(|(_, _, file)| file.as_str())
+        };
+        push_anomalies(&mut page, report, analysis, usize::MAX, &file);
+    }
+    page
+}
+
+fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
+    let tally = &analysis.tally;
+    let mut page = String::new();
+    let counts = [(tally.ok, "ok"), (tally.fail, "fail"), (tally.uncertain(), "unknown")];
+    let counts: Vec<String> =
+        counts.iter().map(|(count, name)| format!("{} {name}", with_separators(*count))).collect();
+    let _ = writeln!(page, "\noperations: {} ({})", with_separators(tally.calls), counts.join(", "));
+    fault_summary(&mut page, analysis);
+    let _ = writeln!(
+        page,
+        "history:    {} events, digest {}",
+        with_separators(analysis.events as u64),
+        analysis.digest
+    );
+    if let Some(torn) = &analysis.torn {
+        let _ = writeln!(page, "            {torn}");
+    }
+    let width = analysis.reports.iter().map(|report| report.checker.len()).max().unwrap_or(0);
+    for report in &analysis.reports {
+        let verdict = report.verdict.to_string();
+        let _ = writeln!(page, "checker:    {:width$}  {verdict:7}  {}", report.checker, report.summary);
+    }
+    let _ = writeln!(page);
+    for report in &analysis.reports {
+        push_anomalies(&mut page, report, analysis, SHOWN_ANOMALIES, &|_| None);
+    }
+    let verdict = analysis.verdict.to_string().to_uppercase();
+    let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));
+    page
+}
+
+/// Adds the number of injected faults of each kind, and the doubtful ones with their evidence.
+fn fault_summary(page: &mut String, analysis: &Analysis) {
+    let line = |(kind, counts): (&FaultKind, &FaultCounts)| {
+        let named =
+            [(counts.installed, "installed"), (counts.skipped, "skipped"), (counts.doubtful, "doubtful")];
+        let named = named.iter().filter(|(count, _)| *count > 0);
+        let parts: Vec<String> = named.map(|(count, what)| format!("{count} {what}")).collect();
+        format!("{kind} {}", parts.join(", "))
+    };
+    let kinds: Vec<String> = analysis.fault_counts.iter().map(line).collect();
+    let kinds = if kinds.is_empty() { "none".to_owned() } else { kinds.join("; ") };
+    let _ = writeln!(page, "faults:     {kinds}");
+    let doubtful: Vec<&FaultAttempt> =
+        analysis.faults.iter().filter(|attempt| attempt.result == "doubtful").collect();
+    for FaultAttempt { at, fault, evidence, .. } in doubtful.iter().take(SHOWN_ANOMALIES) {
+        let _ = writeln!(page, "doubtful:   {at} {fault}: {evidence}");
+    }
+    if doubtful.len() > SHOWN_ANOMALIES {
+        let _ = writeln!(
+            page,
+            "            … and {} more doubtful faults in verdict.json",
+            doubtful.len() - SHOWN_ANOMALIES
+        );
+    }
+}
+
+fn push_anomalies<'d>(
+    page: &mut String,
+    report: &Report,
+    analysis: &Analysis,
+    limit: usize,
+    drawn: &dyn Fn(usize) -> Option<&'d str>,
+) {
+    for (number, anomaly) in report.anomalies.iter().enumerate().take(limit) {
+        let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
+        let _ = writeln!(page, "{}{key}\n", anomaly.name);
+        for line in anomaly.rule().into_iter().chain(anomaly.story.lines()) {
+            push_wrapped(page, line);
+        }
+        if let Some(file) = drawn(number) {
+            let _ = writeln!(page, "  Plot: {file}");
+        }
+        let _ = writeln!(page);
+        push_events(page, anomaly, analysis);
+    }
+    if report.anomalies.len() > limit {
+        let more = report.anomalies.len() - limit;
+        // Only a run has a digest, and a verdict.json.
+        let rest = match analysis.digest.is_empty() {
+            true => "are described if you add `--explain DIR`",
+            false => "are in verdict.json; `tribunal check RUN --explain DIR` describes them",
+        };
+        let _ = writeln!(page, "… {more} more findings of the checker {} {rest}\n", report.checker);
+    }
+}
+
+/// Adds a paragraph, wrapped to `WIDTH`.
+fn push_wrapped(page: &mut String, text: &str) {
+    let mut width = 0;
+    for word in text.split_whitespace() {
+        let length = word.chars().count() + 1;
+        let begins = width == 0 || width + length > WIDTH;
+        let _ = write!(
+            page,
+            "{}{word}",
+            if width == 0 {
+                "  "
+            } else if begins {
+                "\n  "
+            } else {
+                " "
+            }
+        );
+        width = if begins { length } else { width + length };
+    }
+    page.push('\n');
+}
+
+fn push_events(page: &mut String, anomaly: &Anomaly, analysis: &Analysis) {
+    let named = |index: &usize| analysis.anomaly_events.binary_search_by_key(index, |event| event.index).ok();
+    let shown: Vec<usize> = anomaly.events.iter().filter_map(named).collect();
+    // Files without times, or with a mere count for them, have all events at the beginning.
+    let beginning = history::Time::ZERO.to_string();
+    let has_times = analysis.anomaly_events.iter().any(|event| event.at != beginning);
+    for at in shown.iter().take(SHOWN_EVENTS) {
+        let event = &analysis.anomaly_events[*at];
+        let text = shortened(event.event.to_string());
+        let time = if has_times { format!("{:>9}  ", event.at) } else { String::new() };
+        let _ = writeln!(page, "  {:>7}  {time}{text}", EventNumber(event.index).number());
+    }
+    if shown.len() > SHOWN_EVENTS {
+        let _ = writeln!(page, "  … and {} more events", shown.len() - SHOWN_EVENTS);
+    }
+    if !shown.is_empty() {
+        let _ = writeln!(page);
+    }
+}
+
+/// Returns the beginning of a text that is too long for the terminal, such as all elements of a large set.
+fn shortened(text: String) -> String {
+    match text.char_indices().nth(SHOWN_CHARACTERS) {
+        None => text,
+        Some((end, _)) => {
+            let more = text[end..].chars().count() as u64;
+            format!("{} … and {} more characters", &text[..end], with_separators(more))
+        }
+    }
+}
+
+fn with_separators(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+fn colored(verdict: Verdict, text: &str) -> String {
+    if !stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some_and(|set| !set.is_empty()) {
+        return text.to_owned();
+    }
+    let colour = match verdict {
+        Verdict::Valid => 32,
+        Verdict::Unknown => 33,
+        Verdict::Invalid => 31,
+    };
+    format!("\x1b[1;{colour}m{text}\x1b[0m")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn explanations_are_wrapped() {
+        let mut page = String::new();
+        push_wrapped(&mut page, &"word ".repeat(50));
+        assert!(page.lines().count() == 3 && page.lines().all(|line| line.len() <= WIDTH + 2), "{page}");
+        assert_eq!(page.split_whitespace().count(), 50);
+    }
+
+    #[test]
+    fn large_numbers_have_thousands_separators() {
+        assert_eq!([0, 999, 1_000, 1_234_567].map(with_separators), ["0", "999", "1,000", "1,234,567"]);
+    }
+}

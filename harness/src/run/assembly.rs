@@ -1,0 +1,308 @@
+//! Derives the parts of a run from a test. Runs with and without files are assembled here, so they have the same history.
+
+use super::Test;
+use super::branch_points::BranchPoints;
+use super::deployment::Deployment;
+use super::extension::Extension;
+use super::main_loop::{EndReason, Run, RunConfig};
+use crate::check::analyze::{self, CheckSpec};
+use crate::check::tally::Tally;
+use crate::spec::faults::{self, PlannedFaults};
+use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, setup, swarm};
+use crate::store::observations::Observer;
+use crate::store::run_directory::RunDirectory;
+use checkers::{Budget, Report, Verdict};
+use cluster::{Cluster, HarnessError};
+use history::{History, Rng, Time};
+use protocols::Bug;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use systems::SystemSpec;
+use workloads::{Settings, Workload};
+
+/// A validated test, with the values that its seed has chosen.
+pub struct Assembly {
+    /// The test, with its seed and its number of nodes.
+    pub test: Test,
+    pub system: SystemSpec,
+    pub seed: u64,
+    pub nodes: u16,
+    spares: u16,
+    pub concurrency: u32,
+    pub bug: Option<Bug>,
+    pub workload: Workload,
+    /// The consistency model to check; `None` for a workload of the user.
+    pub level: Option<String>,
+}
+
+/// A cluster that has not started, and the faults that it will get.
+pub struct Deployed {
+    pub cluster: Box<dyn Cluster>,
+    pub faults: PlannedFaults,
+}
+
+/// Where a run records its events, and who follows it.
+pub struct Recording<'r> {
+    /// Receives the history as text, unless `history` is given.
+    pub sink: Box<dyn Write>,
+    pub history: Option<&'r mut History>,
+    /// Receives the plan if it changes.
+    pub directory: Option<&'r RunDirectory>,
+    pub observer: Option<&'r mut Observer>,
+    pub on_progress: &'r mut dyn FnMut(Time, &Tally),
+    /// Ends the main phase.
+    pub stop_main: Option<Arc<AtomicBool>>,
+    /// When the host copies the virtual machine in which this runs.
+    pub copied_at: Option<Time>,
+}
+
+/// The result of a simulated run that left no files.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Simulated {
+    /// The worst verdict of the checkers.
+    pub verdict: Verdict,
+    /// The report of each checker.
+    pub reports: Vec<Report>,
+    /// The recorded history.
+    pub history: History,
+    /// Why the harness failed during the run, if it did.
+    pub failure: Option<HarnessError>,
+}
+
+impl Assembly {
+    /// Validates a test, and lets its seed choose what is left open.
+    ///
+    /// # Errors
+    /// If an option is invalid.
+    pub fn new(mut test: Test) -> Result<Assembly, HarnessError> {
+        let own = test.protocol.map(|(info, _)| SystemSpec::Protocol(info));
+        let system = own.map_or_else(|| setup::system(&test.spec), Ok)?;
+        test.spec.refuse_without_effect()?;
+        if let Target::Docker(engine) = &mut test.spec.on {
+            engine.list_containers()?;
+        }
+        test.spec.nodes = setup::given_nodes(&test.spec, &system)?;
+        let seed = test.spec.seed.unwrap_or_else(random_seed);
+        let (spec, rng) = (swarm::draw(test.spec, &system, seed), Rng::new(seed));
+        let nodes = faults::number_of_nodes(&spec, &rng);
+        setup::check_numbers(&spec, nodes)?;
+        let concurrency = setup::concurrency(spec.concurrency(), nodes)?;
+        setup::check_retry(&spec, &system)?;
+        let bug = spec.bug.as_deref().map(|name| setup::bug(name, system.name())).transpose()?;
+        let (workload, level) = match &test.workload {
+            Some(make) => (make(&setup::settings(&spec, &system), rng.split("workload")), None),
+            None => {
+                setup::workload(&spec, &system, rng.split("workload")).map(|(it, level)| (it, Some(level)))?
+            }
+        };
+        let spares = setup::spares(&spec, nodes)?;
+        let workload = match &spec.operations {
+            Some(given) => {
+                Operations::of_input(given, concurrency, nodes + spares)?.replace_generators(workload)
+            }
+            None => workload,
+        };
+        test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
+        Ok(Assembly { test, system, seed, nodes, spares, concurrency, bug, workload, level })
+    }
+
+    /// Creates the cluster, with its files in `home`, and plans the faults.
+    ///
+    /// # Errors
+    /// If the target cannot be used, or does not support a fault or a call.
+    pub fn deploy(&self, home: &Path) -> Result<Deployed, HarnessError> {
+        let (spec, rng) = (&self.test.spec, Rng::new(self.seed));
+        if let Target::Vm(machine) = &spec.on {
+            machine.engine.for_system(&self.system, false)?;
+        }
+        let deployment = Deployment {
+            bug: self.bug,
+            retry: spec.retry,
+            steady: spec.operations.is_some(),
+            rng: rng.split("cluster"),
+            lossy_disks: faults::needs_lossy_disks(spec),
+            thread_delays: spec.delay_threads.then_some(spec.time_limit),
+            simulator: self.test.protocol.map(|(_, simulator)| simulator),
+            client: self.test.client.clone().map(|connect| (connect, self.workload.calls.clone())),
+            ..Deployment::new(spec.on.clone(), self.system.clone(), self.nodes, self.spares, home.to_owned())
+        };
+        let cluster = deployment.prepare()?;
+        let abilities = deployment.abilities(cluster.as_ref());
+        let faults = PlannedFaults::new(spec, &self.system, self.nodes, &abilities, &rng)?;
+        setup::check_calls(&self.workload, &self.system, &abilities)?;
+        Ok(Deployed { cluster, faults })
+    }
+
+    /// Returns the description that repeats the run: also its faults are no longer left to the seed.
+    pub fn reproducible(&self, faults: &PlannedFaults) -> TestSpec {
+        let spec = self.test.spec.clone();
+        let nemesis_interval = Some(faults.interval).filter(|_| !spec.faults.is_plan());
+        match spec.faults.is_written() {
+            true => TestSpec { nemesis_interval, ..spec },
+            false => TestSpec {
+                faults: Faults::List(faults.nemesis.clone()),
+                swarm: false,
+                nemesis_interval,
+                ..spec
+            },
+        }
+    }
+
+    /// Starts the nodes. The caller stops them, also after an error.
+    ///
+    /// # Errors
+    /// If they do not start, or have data of an earlier run.
+    pub fn start(&self, cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
+        if let Some(read) = self.workload.first_read() {
+            cluster.require_empty(read);
+        }
+        cluster.expect_clients(self.concurrency);
+        cluster.start()
+    }
+
+    /// Runs all phases on a cluster that has started.
+    ///
+    /// # Errors
+    /// If the history or the plan cannot be written.
+    pub fn execute(
+        &mut self,
+        Deployed { cluster, faults }: &mut Deployed,
+        recording: Recording<'_>,
+        stop: &AtomicBool,
+    ) -> Result<EndReason, HarnessError> {
+        let Recording { sink, history, directory, observer, on_progress, stop_main, copied_at } = recording;
+        let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
+        // Virtual time costs next to nothing.
+        let patience = if spec.on.is_sim() { 10 } else { 1 };
+        let config = RunConfig {
+            concurrency: self.concurrency,
+            time: spec.time_limit,
+            timeout: spec.timeout(),
+            heal: patience * Duration::from_secs(15),
+            finale: patience * Duration::from_secs(60),
+            healing: !spec.no_heal,
+        };
+        let own = spec.branch.iter().map(|branch| (Time::ZERO + branch.at, Some(branch.seed)));
+        let due: Vec<_> = own.chain(copied_at.map(|time| (time, None))).collect();
+        let branch_points = (!due.is_empty()).then(|| BranchPoints {
+            due,
+            // Later faults are of the same kinds, also if the seed has drawn them.
+            spec: self.reproducible(faults),
+            system: self.system.clone(),
+            nodes: self.nodes,
+            abilities: cluster.abilities(),
+            plan: faults.plan.clone(),
+            run_directory: directory.cloned(),
+        });
+        let extend = |specs| Extension::new(specs, self.system.reports_leader(), rng.split("extension"));
+        let mut extension = faults.extensible.clone().map(extend);
+        let plan = std::mem::take(&mut faults.plan);
+        let mut run =
+            Run::new(cluster.as_mut(), &mut self.workload, plan, config, sink, on_progress, stop, rng)?;
+        if let Some(stop_main) = stop_main {
+            run = run.stop_main_on(stop_main);
+        }
+        if let Some(observer) = observer {
+            run = run.observed_by(observer);
+        }
+        let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
+        extension.zip(directory).map_or(Ok(()), |(extension, directory)| extension.save(directory))?;
+        Ok(summary.end_reason)
+    }
+
+    /// Returns the workload with new checkers, as `tribunal check` makes it.
+    ///
+    /// # Errors
+    /// If it does not support the consistency model.
+    pub fn checked_workload(&self, faults: &PlannedFaults) -> Result<Workload, HarnessError> {
+        match &self.test.workload {
+            Some(make) => Ok(make(&Settings::default(), Rng::new(0))),
+            None => self.check_spec(faults).workload(),
+        }
+    }
+
+    fn check_spec(&self, faults: &PlannedFaults) -> CheckSpec {
+        CheckSpec {
+            workload: self.workload.name.to_owned(),
+            expect: self.level.clone(),
+            nemesis: if faults.optional { Vec::new() } else { faults.kinds.clone() },
+            check_coverage: true,
+            check_invariants: matches!(self.test.spec.on, Target::Sim(SimOptions { black_box: false, .. })),
+        }
+    }
+
+    /// Runs all checkers.
+    ///
+    /// # Errors
+    /// Those of [`Assembly::checked_workload`].
+    pub fn check(&self, history: &History, faults: &PlannedFaults) -> Result<Vec<Report>, HarnessError> {
+        let budget = Budget::new(self.test.spec.time_budget, analyze::DEFAULT_MEMORY_LIMIT);
+        Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
+    }
+
+    /// Runs and checks the test in memory.
+    ///
+    /// # Errors
+    /// If its target is not the simulator, or the run does not begin.
+    pub fn simulate(mut self, stop: &AtomicBool) -> Result<Simulated, HarnessError> {
+        if !self.test.spec.on.is_sim() {
+            let why = format!("its target is {}, not the simulator", self.test.spec.on.name());
+            return Err(HarnessError::new("run the test without files", why));
+        }
+        let (mut deployed, mut history) = (self.deploy(Path::new(""))?, History::new());
+        self.start(deployed.cluster.as_mut())?;
+        let recording = Recording {
+            sink: Box::new(io::sink()),
+            history: Some(&mut history),
+            directory: None,
+            observer: None,
+            on_progress: &mut |_, _| {},
+            stop_main: None,
+            copied_at: None,
+        };
+        let end = self.execute(&mut deployed, recording, stop)?;
+        let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
+        let reports = self.check(&history, &deployed.faults)?;
+        Ok(Simulated {
+            verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
+            reports,
+            history,
+            failure,
+        })
+    }
+}
+
+/// Returns the seed of a test that has none.
+fn random_seed() -> u64 {
+    Rng::new(jiff::Timestamp::now().as_nanosecond() as u64).bits() >> 32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::spec_of_words;
+
+    #[test]
+    fn a_run_has_the_same_history_and_reports_with_and_without_files() {
+        let store = tempfile::tempdir().unwrap();
+        for (seed, protocol) in (1..).zip(protocols::catalog::PROTOCOLS) {
+            let more = ["--swarm", "--branch=1s:4", "--no-heal"][seed as usize % 3];
+            let spec =
+                spec_of_words(&[protocol.name, "--on", "sim", "--time-limit", "2s", "--rate", "50", more]);
+            let test = Test::from(spec).seed(seed).with(|spec| spec.store = store.path().to_owned());
+            let stop = AtomicBool::new(false);
+            let written = test.prepare().unwrap().run(&mut crate::Silent, &stop).unwrap();
+            let simulated = test.simulate(&stop).unwrap();
+            assert_eq!(simulated.history.digest().to_string(), written.analysis.digest, "{}", protocol.name);
+            let verdicts =
+                |reports: &[Report]| reports.iter().map(|it| (it.checker.clone(), it.verdict)).collect();
+            let (with, without): (Vec<_>, Vec<_>) =
+                (verdicts(&written.analysis.reports), verdicts(&simulated.reports));
+            assert_eq!(with, without, "{}", protocol.name);
+        }
+    }
+}

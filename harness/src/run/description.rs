@@ -1,0 +1,66 @@
+//! Describes a test so that it can be checked again and repeated.
+
+use super::PreparedTest;
+use super::assembly::Assembly;
+use crate::spec::{Faults, SimOptions, Target, command, passwords};
+use crate::store::run_directory::{Host, TestFile};
+use crate::store::seal;
+use std::path::Path;
+use std::time::Duration;
+use systems::SystemSpec;
+
+impl PreparedTest {
+    /// Returns the configuration of the run, as in `test.json`.
+    pub(crate) fn test_file(&self) -> TestFile {
+        let Assembly { test, system, workload, level, nodes, concurrency, seed, bug, .. } = &self.assembly;
+        let (spec, faults, run) = (&test.spec, &self.deployed.faults, &self.run_directory.path);
+        let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        // The original files may change or vanish; the copies stay with the run.
+        let words = || passwords::hide(&command::words(&self.assembly.reproducible(faults), Some(run)));
+        let reproduce = if test.is_built_in() { words() } else { Vec::new() };
+        let (nemesis_file, plan_file) = match &spec.faults {
+            Faults::File { file, .. } => (Some(file.clone()), None),
+            Faults::Plan(plan) => (None, plan.file().map(Path::to_owned)),
+            _ => (None, None),
+        };
+        let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
+        TestFile {
+            seal: Some(seal::seal_of_run(run, &reproduce, definition)),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
+            reproduce,
+            started: self.started.clone(),
+            system: system.name().to_owned(),
+            target: spec.on.name().to_owned(),
+            workload: workload.name.to_owned(),
+            expect: level.clone(),
+            keys: spec.keys,
+            key_dist: spec.key_dist.map(|distribution| distribution.name().to_owned()),
+            ops_per_key: spec.ops_per_key,
+            txn_length: spec.txn_length,
+            lease_ms: spec.lease.map(millis),
+            retry: spec.retry,
+            nemesis: faults.kinds.clone(),
+            nemesis_list: faults.nemesis.clone(),
+            nemesis_file,
+            plan_file,
+            swarm: spec.swarm,
+            missing: faults.missing.clone(),
+            left_out: faults.left_out.clone(),
+            nemesis_optional: faults.optional,
+            extensible: faults.extensible.is_some(),
+            nodes: *nodes,
+            concurrency: *concurrency,
+            rate: spec.rate,
+            time_limit_ms: millis(spec.time_limit),
+            nemesis_interval_ms: millis(faults.interval),
+            timeout_ms: millis(spec.timeout()),
+            seed: *seed,
+            bug: bug.map(|bug| bug.name().to_owned()),
+            black_box: matches!(spec.on, Target::Sim(SimOptions { black_box: true, .. })),
+            healing: !spec.no_heal,
+            host: Host::here(),
+            vm: None,
+        }
+    }
+}

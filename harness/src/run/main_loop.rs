@@ -1,0 +1,553 @@
+//! The main loop of a run: sends operations, injects faults and records both. It is the same for simulated and real
+//! clusters.
+//!
+//! Each iteration handles received events first, then due faults, then new operations. All of these are recorded and
+//! written to the operating system in one write before any is executed. A completion recorded late or an invocation
+//! recorded early only widens an interval: it can hide an anomaly, but never create one.
+
+use crate::check::tally::Tally;
+use crate::run::branch_points::BranchPoints;
+use crate::run::extension::Extension;
+use crate::store::observations::Observer;
+use cluster::{Cluster, ClusterEvent, HarnessError};
+use history::jsonl::Writer;
+use history::{
+    Call, CallKind, Digest, Event, Fault, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId,
+    Rng, Time,
+};
+use nemesis::{ClusterView, NemesisAction, Plan, PlanExecutor};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use workloads::{Context, GeneratorStep, Workload};
+
+/// The number of clients of a run, and the time limits of its phases.
+#[derive(Debug, Clone, Copy)]
+pub struct RunConfig {
+    /// The number of clients, each with at most one open operation.
+    pub concurrency: u32,
+    /// The duration of the main phase.
+    pub time: Duration,
+    /// The time after which a client gives up on an operation.
+    pub timeout: Duration,
+    /// The time limit for repairs, and again for the election of a leader after them.
+    pub heal: Duration,
+    /// The time limit of the final phase.
+    pub finale: Duration,
+    /// Whether all faults are repaired before the final phase.
+    pub healing: bool,
+}
+
+/// Why a run ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum EndReason {
+    /// All phases were completed.
+    Complete,
+    /// The user interrupted the run.
+    Interrupted,
+    /// The simulator found that a protocol violated an invariant; any further operation would be meaningless.
+    Violated,
+    /// The harness failed.
+    Failed(HarnessError),
+}
+
+/// The result of a run, without its history.
+#[derive(Debug, Clone)]
+pub struct RunSummary {
+    /// Why the run ended.
+    pub end_reason: EndReason,
+    /// The number of operations and faults.
+    pub tally: Tally,
+    /// The digest of the history, which is equal for equal histories.
+    pub digest: Digest,
+    /// The time at which the run ended, on the clock of the history.
+    pub end: Time,
+}
+
+/// A run: sends the operations of a workload to a cluster, injects the faults of a plan, and records both.
+pub struct Run<'r, W: Write> {
+    cluster: &'r mut dyn Cluster,
+    workload: &'r mut Workload,
+    plan: Plan,
+    config: RunConfig,
+    writer: Writer<W>,
+    /// Receives the events instead of the writer.
+    history: Option<&'r mut History>,
+    on_progress: &'r mut dyn FnMut(Time, &Tally),
+    stop: &'r AtomicBool,
+    stop_main: Option<Arc<AtomicBool>>,
+    rng: Rng,
+    nodes: Vec<NodeId>,
+    workers: Vec<Worker>,
+    free: Vec<ProcessId>,
+    tally: Tally,
+    actions: Vec<Action>,
+    injecting: usize,
+    injected_kinds: BTreeSet<FaultKind>,
+    violated: bool,
+    observer: Option<&'r mut Observer>,
+    branch_points: Option<BranchPoints>,
+    extension: Option<&'r mut Extension>,
+    /// For each kind of call that has completed, whether one has succeeded.
+    succeeded: BTreeMap<CallKind, bool>,
+    /// The faults that the cluster has skipped since the plan was last followed.
+    skipped: Vec<Fault>,
+    /// The nodes that had a disk fault. They may exit because of it even after its repair.
+    faulty_disks: BTreeSet<NodeId>,
+    /// Whether the last repairs have begun.
+    is_healed: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Worker {
+    process: ProcessId,
+    /// The kind of its open call, if it has one.
+    open: Option<CallKind>,
+}
+
+/// A recorded operation or fault that is executed once the record has been written.
+enum Action {
+    Call(ProcessId, NodeId, Call),
+    Fault(Fault),
+}
+
+/// The longest wait between two checks of the stop flag.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The longest wait between two checks of the events that trigger a fault.
+const TRIGGER_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+impl<'r, W: Write> Run<'r, W> {
+    /// Creates a run, which writes its history to `sink`. It calls `on_progress` regularly with the time and the counts
+    /// so far, and ends early once `stop` is true. `rng` chooses the nodes of faults that the plan leaves open.
+    ///
+    /// # Errors
+    /// If the history cannot be written.
+    #[expect(clippy::too_many_arguments, reason = "it connects all parts of a test")]
+    pub fn new(
+        cluster: &'r mut dyn Cluster,
+        workload: &'r mut Workload,
+        plan: Plan,
+        config: RunConfig,
+        sink: W,
+        on_progress: &'r mut dyn FnMut(Time, &Tally),
+        stop: &'r AtomicBool,
+        rng: Rng,
+    ) -> Result<Run<'r, W>, HarnessError> {
+        let processes = (0..config.concurrency).map(ProcessId);
+        Ok(Run {
+            nodes: cluster.nodes(),
+            cluster,
+            workload,
+            plan,
+            config,
+            writer: Writer::new(sink).map_err(history_write_error)?,
+            history: None,
+            on_progress,
+            stop,
+            stop_main: None,
+            rng,
+            workers: processes.clone().map(|process| Worker { process, open: None }).collect(),
+            free: processes.collect(),
+            tally: Tally::default(),
+            actions: Vec::new(),
+            injecting: 0,
+            injected_kinds: BTreeSet::new(),
+            violated: false,
+            observer: None,
+            branch_points: None,
+            extension: None,
+            succeeded: BTreeMap::new(),
+            skipped: Vec::new(),
+            faulty_disks: BTreeSet::new(),
+            is_healed: false,
+        })
+    }
+
+    /// Makes the main phase end as soon as `stop_main` is true. The later phases are unaffected.
+    #[must_use]
+    pub fn stop_main_on(mut self, stop_main: Arc<AtomicBool>) -> Run<'r, W> {
+        self.stop_main = Some(stop_main);
+        self
+    }
+
+    /// Makes the run record leaders, terms and clocks of the cluster with `observer`.
+    #[must_use]
+    pub fn observed_by(mut self, observer: &'r mut Observer) -> Run<'r, W> {
+        self.observer = Some(observer);
+        self
+    }
+
+    /// Makes the main phase continue with another seed from each of these times on.
+    #[must_use]
+    pub fn branching_at(mut self, branch_points: Option<BranchPoints>) -> Run<'r, W> {
+        self.branch_points = branch_points;
+        self
+    }
+
+    /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have succeeded.
+    pub(crate) fn extended_by(mut self, extension: Option<&'r mut Extension>) -> Run<'r, W> {
+        self.extension = extension;
+        self
+    }
+
+    /// Makes the run add its events to `history`, if there is one, and write none.
+    pub(crate) fn kept_in(mut self, history: Option<&'r mut History>) -> Run<'r, W> {
+        self.history = history;
+        self
+    }
+
+    /// Runs all phases on a cluster that has been started. The events recorded so far are kept after any error.
+    pub fn run(mut self) -> RunSummary {
+        let end_reason = self.phases().unwrap_or_else(|error| {
+            // Repair as many faults as possible before returning the error.
+            let _ = self.heal();
+            EndReason::Failed(error)
+        });
+        let kept = self.writer.commit();
+        let end_reason = match (end_reason, kept) {
+            (EndReason::Failed(error), _) => EndReason::Failed(error),
+            (_, Err(error)) => EndReason::Failed(history_write_error(error)),
+            (end_reason, Ok(())) => end_reason,
+        };
+        RunSummary { end_reason, digest: self.writer.digest(), end: self.cluster.now(), tally: self.tally }
+    }
+
+    fn phases(&mut self) -> Result<EndReason, HarnessError> {
+        self.enter(Phase::Main)?;
+        self.record_usage();
+        let begin = self.cluster.now();
+        let mut executor = PlanExecutor::new(std::mem::take(&mut self.plan), begin, self.rng.clone());
+        self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
+        self.extend_main(&mut executor)?;
+        self.check_branches()?;
+        self.record_usage();
+        executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+        self.cluster.await_messages(Vec::new());
+        if !self.violated && self.config.healing {
+            self.enter(Phase::Heal)?;
+            self.heal()?;
+        }
+        if !self.violated && !self.stopped() {
+            self.enter(Phase::Final)?;
+            let now = self.cluster.now();
+            self.run_phase(Phase::Final, None, now + self.config.finale)?;
+        }
+        self.drain()?;
+        if self.violated {
+            return Ok(EndReason::Violated);
+        }
+        if self.stopped() {
+            return Ok(EndReason::Interrupted);
+        }
+        self.enter(Phase::Done)?;
+        Ok(EndReason::Complete)
+    }
+
+    /// Adds rounds to the main phase for as long as they are needed. Clients go on with their operations.
+    fn extend_main(&mut self, executor: &mut PlanExecutor) -> Result<(), HarnessError> {
+        let Some(extension) = self.extension.take() else { return Ok(()) };
+        let begin = executor.start_time();
+        let elapsed = |run: &Self| Time::ZERO + run.cluster.now().since(begin);
+        while self.goes_on(Phase::Main) && extension.is_needed(&self.tally, self.is_starved()) {
+            executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+            executor.append(extension.repairs(elapsed(self)));
+            let limit = self.cluster.now() + self.config.heal;
+            loop {
+                self.run_phase(Phase::Main, Some(executor), self.cluster.now() + POLL_INTERVAL)?;
+                let has_recovered = self.injecting == 0 && !self.is_leaderless();
+                if has_recovered || self.cluster.now() >= limit || !self.goes_on(Phase::Main) {
+                    break;
+                }
+            }
+            // The result of the last fault may have arrived meanwhile.
+            if extension.is_needed(&self.tally, self.is_starved()) {
+                let (plan, duration) = extension.faults(elapsed(self), &self.tally);
+                executor.append(plan);
+                self.run_phase(Phase::Main, Some(executor), self.cluster.now() + duration)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether too few operations have succeeded for a valid verdict.
+    fn is_starved(&self) -> bool {
+        self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
+            || self.succeeded.values().any(|succeeded| !succeeded)
+    }
+
+    fn is_leaderless(&self) -> bool {
+        self.cluster.has_leader() && self.cluster.primaries().is_empty()
+    }
+
+    /// Returns whether nothing has ended this phase early.
+    fn goes_on(&self, phase: Phase) -> bool {
+        !self.stopped() && !self.violated && !self.is_main_stopped(phase)
+    }
+
+    fn record_usage(&mut self) {
+        if let Some(observer) = &mut self.observer {
+            observer.record_usage(&*self.cluster);
+        }
+    }
+
+    /// Sends the operations of this phase's generator and injects the faults of the plan, if there is one.
+    fn run_phase(
+        &mut self,
+        phase: Phase,
+        mut executor: Option<&mut PlanExecutor>,
+        end: Time,
+    ) -> Result<(), HarnessError> {
+        while self.cluster.now() < end && self.goes_on(phase) {
+            let mut until = end;
+            if let Some(executor) = executor.as_deref_mut() {
+                self.branch_if_due(executor)?;
+                until = until.min(self.inject_due_faults(executor)?);
+            }
+            match self.invoke_due_calls(phase)? {
+                GeneratorStep::Wait(time) => until = until.min(time),
+                GeneratorStep::Done if self.idle() && phase == Phase::Final => break,
+                GeneratorStep::Done | GeneratorStep::Call { .. } => {}
+            }
+            self.execute_actions()?;
+            self.receive_events(until)?;
+        }
+        Ok(())
+    }
+
+    fn branch_if_due(&mut self, executor: &mut PlanExecutor) -> Result<(), HarnessError> {
+        let now = self.cluster.now();
+        let Some(points) = &mut self.branch_points else { return Ok(()) };
+        if let Some((plan, rng)) = points.pass_due(now, executor.start_time())? {
+            self.cluster.reseed(&rng.split("cluster"));
+            executor.continue_with(plan, now, rng.split("nemesis"));
+        }
+        Ok(())
+    }
+
+    /// Checks that the main phase has reached all branches, unless it ended early.
+    fn check_branches(&self) -> Result<(), HarnessError> {
+        let late = self.branch_points.as_ref().and_then(BranchPoints::unreached);
+        late.filter(|_| self.goes_on(Phase::Main)).map_or(Ok(()), |time| {
+            let why = format!("the main phase ended at {}", self.cluster.now());
+            Err(HarnessError::new(format!("continue with another seed at {time}"), why))
+        })
+    }
+
+    /// Records the faults that are due. Returns when the next ones may be.
+    fn inject_due_faults(&mut self, executor: &mut PlanExecutor) -> Result<Time, HarnessError> {
+        let now = self.cluster.now();
+        self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
+        if executor.is_waiting() || executor.next_due() <= now {
+            let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
+            let (primaries, serving) = (self.cluster.primaries(), self.cluster.serving());
+            let (recovering, received) = (self.cluster.recovering(), self.cluster.take_awaited_messages());
+            let view = ClusterView { now, nodes, spares, primaries, serving, recovering, received };
+            let acts = executor.due_actions(&view);
+            self.cluster.await_messages(executor.awaited_messages());
+            acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+        }
+        Ok(if executor.is_waiting() {
+            executor.next_due().min(now + TRIGGER_POLL_INTERVAL)
+        } else {
+            executor.next_due()
+        })
+    }
+
+    fn apply_nemesis_action(&mut self, act: NemesisAction) -> Result<(), HarnessError> {
+        match act {
+            NemesisAction::RecordEvent(moment, node) => self.record(Event::Noticed { moment, node }),
+            NemesisAction::Inject(fault) => self.inject_fault(fault),
+            NemesisAction::Skip(fault, why) => {
+                let (fault, result) = (Box::new(fault), Box::new(Injection::Skipped(why)));
+                self.record(Event::Injected { fault, result })
+            }
+        }
+    }
+
+    /// Records the operations that are due. Returns the generator's last step.
+    fn invoke_due_calls(&mut self, phase: Phase) -> Result<GeneratorStep, HarnessError> {
+        while !self.free.is_empty() {
+            let context = Context {
+                now: self.cluster.now(),
+                free: &self.free,
+                workers: self.config.concurrency,
+                nodes: &self.nodes,
+            };
+            let step = match phase {
+                Phase::Main => self.workload.main.next(&context),
+                _ => self.workload.finale.next(&context),
+            };
+            let GeneratorStep::Call { process, call, node } = step else { return Ok(step) };
+            let Some(at) = self.free.iter().position(|free| *free == process) else {
+                let why = "it still has an open operation; please report this bug";
+                return Err(HarnessError::new(format!("send {call} from {process}"), why));
+            };
+            self.free.remove(at);
+            let worker = process.0 % self.config.concurrency;
+            self.workers[worker as usize].open = Some(call.kind());
+            let node = node.unwrap_or(self.nodes[worker as usize % self.nodes.len()]);
+            self.record(Event::Invoke { process, node, call: call.clone() })?;
+            self.actions.push(Action::Call(process, node, call));
+        }
+        Ok(GeneratorStep::Wait(Time::NEVER))
+    }
+
+    fn inject_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
+        self.record(Event::Inject(Box::new(fault.clone())))?;
+        self.injected_kinds.insert(fault.kind());
+        if let Fault::Sicken { nodes, .. } = &fault {
+            self.faulty_disks.extend(nodes);
+        }
+        self.injecting += 1;
+        self.actions.push(Action::Fault(fault));
+        Ok(())
+    }
+
+    /// Writes the record, then executes all recorded actions, even if one of them fails. If the record cannot be
+    /// written, only repairs are executed.
+    fn execute_actions(&mut self) -> Result<(), HarnessError> {
+        let mut done = self.writer.commit().map_err(history_write_error);
+        let recorded = done.is_ok();
+        for action in self.actions.drain(..) {
+            let result = match action {
+                Action::Fault(fault) if recorded || matches!(fault, Fault::Repair { .. }) => {
+                    let requested = self.cluster.inject(fault);
+                    self.injecting -= usize::from(requested.is_err());
+                    requested
+                }
+                Action::Call(process, node, call) if recorded => {
+                    self.cluster.invoke(process, node, call, self.config.timeout)
+                }
+                _ => Ok(()),
+            };
+            done = done.and(result);
+        }
+        done
+    }
+
+    /// Waits until an event arrives or the time is over, then handles all events that are there.
+    fn receive_events(&mut self, until: Time) -> Result<(), HarnessError> {
+        let now = self.cluster.now();
+        (self.on_progress)(now, &self.tally);
+        if let Some(observer) = &mut self.observer {
+            observer.record(&*self.cluster)?;
+        }
+        let mut next = self.cluster.next(until.min(now + POLL_INTERVAL))?;
+        while let Some(event) = next {
+            self.handle_event(event)?;
+            next = self.cluster.next(self.cluster.now())?;
+        }
+        Ok(())
+    }
+
+    fn handle_event(&mut self, event: ClusterEvent) -> Result<(), HarnessError> {
+        match event {
+            ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
+            ClusterEvent::Injected { fault, result } => {
+                self.injecting = self.injecting.saturating_sub(1);
+                self.nodes = self.cluster.nodes();
+                if matches!(result, Injection::Skipped(_)) {
+                    self.skipped.push(fault.clone());
+                }
+                self.record(Event::Injected { fault: Box::new(fault), result: Box::new(result) })
+            }
+            ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
+            ClusterEvent::Violated(violation) => {
+                self.violated = true;
+                self.record(Event::Violated(Box::new(violation)))
+            }
+        }
+    }
+
+    /// Records an exit. After the last repairs, nothing else would start a node that exits late because of an I/O error, so the
+    /// repair of disks is repeated, once for each such node.
+    fn handle_exit(&mut self, node: NodeId, how: String) -> Result<(), HarnessError> {
+        self.record(Event::Died { node, how })?;
+        if self.is_healed && self.faulty_disks.remove(&node) {
+            self.inject_fault(Fault::Repair { kind: FaultKind::Disk })?;
+            self.execute_actions()?;
+        }
+        Ok(())
+    }
+
+    fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
+        let worker = &mut self.workers[(process.0 % self.config.concurrency) as usize];
+        let Some(kind) = worker.open.take_if(|_| worker.process == process) else {
+            let why = "it has no open operation; please report this bug";
+            return Err(HarnessError::new(format!("record a result of {process}"), why));
+        };
+        *self.succeeded.entry(kind).or_default() |= outcome.is_ok();
+        if outcome.is_unknown() {
+            // The operation may take effect at any later time, so this process id cannot be reused.
+            worker.process = ProcessId(process.0 + self.config.concurrency);
+        }
+        self.free.push(worker.process);
+        self.record(Event::Complete { process, outcome })
+    }
+
+    /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has one.
+    fn heal(&mut self) -> Result<(), HarnessError> {
+        self.is_healed = true;
+        for kind in self.injected_kinds.clone() {
+            self.inject_fault(Fault::Repair { kind })?;
+        }
+        let executed = self.execute_actions();
+        let limit = self.cluster.now() + self.config.heal;
+        while self.injecting > 0 && self.cluster.now() < limit {
+            self.receive_events(limit)?;
+        }
+        executed?;
+        let limit = self.cluster.now() + self.config.heal;
+        while self.is_leaderless() && self.cluster.now() < limit && !self.violated {
+            self.receive_events(limit.min(self.cluster.now() + POLL_INTERVAL))?;
+        }
+        Ok(())
+    }
+
+    /// Waits for open operations and faults.
+    fn drain(&mut self) -> Result<(), HarnessError> {
+        let limit = self.cluster.now() + self.config.timeout + Duration::from_secs(1);
+        while !(self.idle() && self.injecting == 0) && self.cluster.now() < limit && !self.violated {
+            self.receive_events(limit)?;
+        }
+        Ok(())
+    }
+
+    fn idle(&self) -> bool {
+        self.free.len() == self.workers.len()
+    }
+
+    fn is_main_stopped(&self, phase: Phase) -> bool {
+        phase == Phase::Main
+            && self.stop_main.as_ref().is_some_and(|stop_main| stop_main.load(Ordering::Relaxed))
+    }
+
+    fn stopped(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    fn enter(&mut self, phase: Phase) -> Result<(), HarnessError> {
+        self.record(Event::Phase(phase))?;
+        self.writer.commit().map_err(history_write_error)
+    }
+
+    fn record(&mut self, event: Event) -> Result<(), HarnessError> {
+        self.tally.count(&event);
+        self.workload.main.observe(&event);
+        self.workload.finale.observe(&event);
+        let now = self.cluster.now();
+        let Some(history) = &mut self.history else {
+            return self.writer.add(now, event).map(drop).map_err(history_write_error);
+        };
+        // As in the writer, no two events have the same time.
+        let time = history.entries().last().map_or(now, |last| now.max(Time(last.time.0 + 1)));
+        history.push(time, event).map_err(|error| HarnessError::new("record an event", error))
+    }
+}
+
+fn history_write_error(error: std::io::Error) -> HarnessError {
+    HarnessError::new("write the history to the run directory", error)
+        .advise("The events recorded so far are kept; check them with `tribunal check`. Is the disk full?")
+}

@@ -1,0 +1,133 @@
+//! Puts a blocking client of the user in the place of a system's own.
+
+use cluster::{
+    Addresses, BoxFuture, Client, Connecting, Framing, MembershipInterface, NodeCommand, NodeConfig,
+    NodeStatus, System,
+};
+use history::{
+    Call, CallId, CallKind, Membership, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason,
+};
+use std::net::SocketAddr;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use std::{io, thread};
+use tokio::sync::oneshot;
+
+type Execute = Box<dyn FnMut(&Call) -> io::Result<Outcome>>;
+
+/// Opens a connection to an address.
+pub type Connect = Arc<dyn Fn(SocketAddr) -> io::Result<Execute> + Send + Sync>;
+
+/// Hides the types of the user's functions.
+pub fn boxed<C>(connect: impl Fn(SocketAddr) -> io::Result<C> + Send + Sync + 'static) -> Connect
+where
+    C: FnMut(&Call) -> io::Result<Outcome> + 'static,
+{
+    Arc::new(move |address| Ok(Box::new(connect(address)?) as Execute))
+}
+
+/// A system whose nodes are those of `inner`, and whose clients are the user's.
+pub struct WithOwnClient {
+    pub inner: Arc<dyn System>,
+    pub connect: Connect,
+    /// The calls of the workload, which the client is taken to support.
+    pub calls: Vec<CallKind>,
+}
+
+/// The way to the thread of a connection, which ends when this is dropped and its call has returned.
+struct Connection(mpsc::Sender<(Call, oneshot::Sender<io::Result<Outcome>>)>);
+
+impl Client for Connection {
+    fn call(&mut self, _: CallId, call: &Call) -> BoxFuture<Outcome> {
+        let (reply, replied) = oneshot::channel();
+        let _ended = self.0.send((call.clone(), reply));
+        Box::pin(async move {
+            let outcome = replied.await.unwrap_or_else(|_| Err(panicked()));
+            outcome.unwrap_or_else(|error| Outcome::Unknown(UnknownReason::Other(error.to_string())))
+        })
+    }
+}
+
+fn panicked() -> io::Error {
+    io::Error::other("the client panicked")
+}
+
+impl System for WithOwnClient {
+    fn connect(&self, _: ProcessId, _: NodeId, address: SocketAddr) -> Connecting {
+        let (connect, (report, opened)) = (Arc::clone(&self.connect), oneshot::channel());
+        let started = thread::Builder::new().name("client".to_owned()).spawn(move || {
+            let (calls, received) = mpsc::channel();
+            match connect(address) {
+                Err(error) => drop(report.send(Err(error))),
+                Ok(mut execute) => {
+                    let _too_late = report.send(Ok(Connection(calls))).is_err();
+                    received.into_iter().for_each(|(call, reply)| drop(reply.send(execute(&call))));
+                }
+            }
+        });
+        Box::pin(async move {
+            started?;
+            Ok(Box::new(opened.await.map_err(|_| panicked())??) as Box<dyn Client>)
+        })
+    }
+
+    fn serves(&self) -> Vec<CallKind> {
+        self.calls.clone()
+    }
+
+    fn name(&self) -> String {
+        self.inner.name()
+    }
+
+    fn framing(&self) -> Framing {
+        self.inner.framing()
+    }
+
+    fn node_command(&self, config: &NodeConfig) -> NodeCommand {
+        self.inner.node_command(config)
+    }
+
+    fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
+        self.inner.addresses(config)
+    }
+
+    fn prepare(&self, nodes: Vec<(NodeId, SocketAddr)>) -> BoxFuture<Result<(), String>> {
+        self.inner.prepare(nodes)
+    }
+
+    fn has_leader(&self) -> bool {
+        self.inner.has_leader()
+    }
+
+    fn uses_systemd(&self) -> bool {
+        self.inner.uses_systemd()
+    }
+
+    fn start_timeout(&self) -> Duration {
+        self.inner.start_timeout()
+    }
+
+    fn uses_given_peer_addresses(&self) -> bool {
+        self.inner.uses_given_peer_addresses()
+    }
+
+    fn starts_other_programs(&self) -> bool {
+        self.inner.starts_other_programs()
+    }
+
+    fn membership_interface(&self) -> Result<MembershipInterface, String> {
+        self.inner.membership_interface()
+    }
+
+    fn request_change(&self, address: SocketAddr, change: MembershipChange) -> BoxFuture<Result<(), String>> {
+        self.inner.request_change(address, change)
+    }
+
+    fn read_members(&self, address: SocketAddr) -> BoxFuture<Result<Membership, String>> {
+        self.inner.read_members(address)
+    }
+
+    fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
+        self.inner.status(address)
+    }
+}

@@ -1,0 +1,343 @@
+//! Runs a test with a run directory.
+
+use super::assembly::{Assembly, Deployed, Recording};
+use super::main_loop::EndReason;
+use super::online_check::OnlineCheck;
+use super::warden::IdleWarden;
+use super::{Reporter, RunResult, Test};
+use crate::check::analyze::{self, Analysis};
+use crate::check::tally::Tally;
+use crate::report::results;
+use crate::spec::faults::{self, NEMESIS_FILE};
+use crate::spec::{Faults, TestSpec, operations};
+use crate::store::observations::{Observations, Observer};
+use crate::store::portable;
+use crate::store::run_directory::{DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
+use checkers::Verdict;
+use cluster::HarnessError;
+use history::{FaultKind, History, Time, jsonl};
+use live::warden::Warden;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use systems::SystemSpec;
+use vm::VirtualMachine;
+
+/// A run whose history is not yet checked.
+pub(super) struct UncheckedRun {
+    /// The configuration.
+    pub file: TestFile,
+    /// Why it ended; an error if it did not begin.
+    pub end: Result<EndReason, HarnessError>,
+    /// Whether everything was cleaned up.
+    pub stopped: Result<(), HarnessError>,
+}
+
+/// A test that is ready to run: it is validated, its cluster is prepared, and its run directory exists.
+pub struct PreparedTest {
+    pub(super) assembly: Assembly,
+    pub(super) deployed: Deployed,
+    /// Cleans up if this process is killed. Declared after the cluster, so that after a panic the cluster is dropped
+    /// first.
+    warden: Option<Warden>,
+    /// The warden until the test runs.
+    idle_warden: IdleWarden,
+    pub(crate) run_directory: RunDirectory,
+    /// Removes the run directory if the test never runs.
+    _created: NewDirectories,
+    pub(super) started: String,
+    pub(super) observations: Observations,
+    /// The violation that ended the main phase early, if any.
+    pub(super) early_violation: Option<String>,
+    /// Whether the links `latest` will point to this run.
+    pub(super) becomes_latest: bool,
+    /// The machine that this run must use, if it repeats another exactly.
+    pub(super) recorded_machine: Option<vm::Identity>,
+    /// When to stop in a virtual machine, and why.
+    pub(super) planned_stop: Option<vm::PlannedStop>,
+}
+
+impl PreparedTest {
+    pub(super) fn new(assembly: Assembly) -> Result<PreparedTest, HarnessError> {
+        let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
+        let (spec, name) =
+            (&assembly.test.spec, format!("{}-{}", assembly.system.name(), assembly.workload.name));
+        let (run_directory, created) = RunDirectory::create(&spec.store, &name, &started)?;
+        let idle_warden = IdleWarden::before_probes(&spec.on, &run_directory.path);
+        Ok(PreparedTest {
+            deployed: assembly.deploy(&run_directory.path)?,
+            assembly,
+            warden: None,
+            idle_warden,
+            run_directory,
+            _created: created,
+            started,
+            observations: Observations::default(),
+            early_violation: None,
+            becomes_latest: true,
+            recorded_machine: None,
+            planned_stop: None,
+        })
+    }
+
+    pub(crate) fn spec(&self) -> &TestSpec {
+        &self.assembly.test.spec
+    }
+
+    /// Makes the run measure how much the nodes send to each other and how often they sync files to disk.
+    #[must_use]
+    pub(crate) fn measuring_resources(mut self) -> PreparedTest {
+        self.deployed.cluster.measure_resources();
+        self
+    }
+
+    /// Makes the run one of many, most of which are deleted: it leaves the links `latest` as they are, and an interrupted virtual
+    /// machine is discarded.
+    #[must_use]
+    pub(crate) fn unlinked(self) -> PreparedTest {
+        PreparedTest { becomes_latest: false, ..self }
+    }
+
+    /// Makes the run treat faults without effect as the recorded run did. If it `is_exact`, it fails if its virtual machine
+    /// differs from the recorded one.
+    #[must_use]
+    pub(crate) fn repeating(mut self, recorded: &TestFile, is_exact: bool) -> PreparedTest {
+        let faults = &mut self.deployed.faults;
+        faults.extensible.take_if(|_| !recorded.extensible);
+        faults.optional = recorded.nemesis_optional;
+        faults.left_out.clone_from(&recorded.left_out);
+        PreparedTest { recorded_machine: recorded.vm.clone().filter(|_| is_exact), ..self }
+    }
+
+    /// Makes the links `latest` point to this run, unless it is [`PreparedTest::unlinked`].
+    pub(super) fn link_latest(&self, reporter: &mut dyn Reporter) {
+        if self.becomes_latest
+            && let Err(error) = self.run_directory.link_latest()
+        {
+            reporter.warning(&error.to_string());
+        }
+    }
+
+    /// Runs the test and checks its history. It ends early once `stop` is true. Returns an error if the harness failed before
+    /// there was anything to check, for example because the cluster did not start.
+    pub(crate) fn run(
+        mut self,
+        reporter: &mut dyn Reporter,
+        stop: &AtomicBool,
+    ) -> Result<RunResult, HarnessError> {
+        let machine = self.spec().on.is_vm().then(|| self.machine(reporter, stop)).transpose();
+        let recorded = machine.and_then(|machine| self.record(machine.as_ref(), reporter, stop));
+        let result = recorded.and_then(|run| self.check(run, reporter));
+        result.inspect_err(|error| results::write_error(&self.run_directory, None, error))
+    }
+
+    /// Stores the history that an interrupted simulation of this test has recorded in memory, and checks it.
+    pub(crate) fn adopt(mut self, history: &History) -> Result<RunResult, HarnessError> {
+        let file = self.test_file();
+        let sink = self.run_directory.create_files(&file, &self.deployed.faults.plan)?;
+        self.copy_inputs()?;
+        let written = jsonl::Writer::new(sink).and_then(|mut writer| {
+            history
+                .entries()
+                .iter()
+                .try_for_each(|entry| writer.add(entry.time, entry.event.clone()).map(drop))?;
+            writer.commit()
+        });
+        written.map_err(|error| HarnessError::new("write the history to the run directory", error))?;
+        self.check(
+            UncheckedRun { file, end: Ok(EndReason::Interrupted), stopped: Ok(()) },
+            &mut super::Silent,
+        )
+    }
+
+    fn check(&mut self, run: UncheckedRun, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
+        let UncheckedRun { file, end, stopped } = run;
+        let is_empty = fs::metadata(self.run_directory.history_path()).is_ok_and(|file| file.len() == 0);
+        let (complete, failure) = match end {
+            Err(error) | Ok(EndReason::Failed(error)) if is_empty => return Err(error),
+            Err(error) | Ok(EndReason::Failed(error)) => {
+                reporter.warning(&error.to_string());
+                (false, Some(error))
+            }
+            Ok(end_reason) => (end_reason == EndReason::Complete, None),
+        };
+        let (history, torn) = analyze::read(&self.run_directory.history_path())?;
+        let reports = self.assembly.check(&history, &self.deployed.faults)?;
+        let analysis = Analysis { torn, ..Analysis::new(&history, reports) };
+        if let (Some(early_violation), true) = (&self.early_violation, analysis.verdict != Verdict::Invalid) {
+            reporter.warning(&format!(
+                "the check of the whole history did not confirm the violation {early_violation}, which was found during \
+                 the run; please report this bug"
+            ));
+        }
+        Ok(RunResult {
+            test: Test {
+                spec: self.assembly.reproducible(&self.deployed.faults),
+                ..self.assembly.test.clone()
+            },
+            remark: (complete && self.early_violation.is_none())
+                .then(|| self.too_slow(analysis.tally.calls))
+                .flatten(),
+            keep_data: self.spec().keep_data || stopped.is_err(),
+            failure: failure.or(stopped.err()),
+            observations: std::mem::take(&mut self.observations),
+            run_directory: self.run_directory.clone(),
+            analysis,
+            history,
+            file,
+        })
+    }
+
+    /// Runs the test, in this machine if there is one, and records its history.
+    pub(super) fn record(
+        &mut self,
+        machine: Option<&VirtualMachine>,
+        reporter: &mut dyn Reporter,
+        stop: &AtomicBool,
+    ) -> Result<UncheckedRun, HarnessError> {
+        let file = TestFile { vm: machine.map(|machine| machine.identity.clone()), ..self.test_file() };
+        let sink = self.run_directory.create_files(&file, &self.deployed.faults.plan)?;
+        self.copy_inputs()?;
+        let spec = &self.assembly.test.spec;
+        let presses = self.deployed.faults.kinds.contains(&FaultKind::Pressure);
+        self.warden = self.idle_warden.activate(
+            &spec.on,
+            faults::needs_lossy_disks(spec),
+            presses,
+            &self.run_directory.path,
+        )?;
+        let end = match machine {
+            Some(machine) => self.run_machine(machine, reporter, stop),
+            None => self.run_workload(sink, reporter, stop),
+        };
+        let stopped = self.deployed.cluster.stop();
+        if stopped.is_ok()
+            && let Some(warden) = self.warden.take()
+        {
+            warden.stop();
+        }
+        if let Err(error) = &stopped {
+            reporter.warning(&format!("{error}\n  This does not affect the verdict."));
+        }
+        Ok(UncheckedRun { file, end, stopped })
+    }
+
+    /// Copies the files that define the run into its directory.
+    pub(super) fn copy_inputs(&self) -> Result<(), HarnessError> {
+        let spec = self.spec();
+        if let Faults::File { text, .. } = &spec.faults {
+            self.run_directory.write(NEMESIS_FILE, text.as_bytes())?;
+        }
+        if let Some(given) = &spec.operations {
+            self.run_directory.write(operations::FILE, given.text().as_bytes())?;
+        }
+        if let SystemSpec::Defined(definition) = &self.assembly.system {
+            let copy = self.run_directory.path.join(DEFINITION_FILE);
+            // The directory of a portable file that is being repeated will be removed.
+            let scripts = portable::scripts_of_copy(Path::new(&spec.system), &definition.source);
+            fs::write(&copy, &definition.source)
+                .and_then(|()| portable::write_scripts(&scripts, &self.run_directory.path))
+                .map_err(|error| HarnessError::new(format!("write {}", copy.display()), error))?;
+        }
+        Ok(())
+    }
+
+    /// Returns a remark if the clients could not reach the requested rate.
+    fn too_slow(&self, calls: u64) -> Option<String> {
+        let (rate, reached) = (self.spec().rate, calls as f64 / self.spec().time_limit.as_secs_f64());
+        let clients = self.assembly.concurrency;
+        (reached < 0.75 * rate && self.spec().operations.is_none()).then(|| {
+            format!(
+                "only {reached:.0} of {rate} operations per second were sent, because all {clients} clients waited for \
+                 replies; increase --concurrency or reduce --rate"
+            )
+        })
+    }
+
+    /// Starts the cluster and runs the test. The caller stops the cluster, also after an error.
+    fn run_workload(
+        &mut self,
+        sink: fs::File,
+        reporter: &mut dyn Reporter,
+        stop: &AtomicBool,
+    ) -> Result<EndReason, HarnessError> {
+        reporter.progress(Time::ZERO, &Tally::default());
+        self.deployed.cluster.record_messages();
+        self.assembly.start(self.deployed.cluster.as_mut()).inspect_err(|_| reporter.status(""))?;
+        self.link_latest(reporter);
+        let mut observer = Observer::of(&self.run_directory.path, !self.spec().on.is_sim());
+        let (online_check, planned_stop) = (self.online_check(reporter), self.planned_stop);
+        let recording = Recording {
+            sink: Box::new(sink),
+            history: None,
+            directory: Some(&self.run_directory),
+            observer: Some(&mut observer),
+            on_progress: &mut |now, tally| {
+                reporter.progress(now, tally);
+                if planned_stop.is_some_and(|stop| stop.shell <= now) {
+                    vm::stop_for_shell();
+                }
+            },
+            stop_main: online_check.as_ref().map(|check| Arc::clone(&check.violation_found)),
+            copied_at: planned_stop.map(|stop| stop.branch),
+        };
+        let end = self.assembly.execute(&mut self.deployed, recording, stop);
+        reporter.status("");
+        let end = end?;
+        self.observations = observer.finish(self.deployed.cluster.take_messages());
+        self.early_violation = online_check.and_then(OnlineCheck::finish);
+        if let Some(early_violation) = &self.early_violation {
+            reporter.warning(&format!(
+                "main phase ended early, the verdict is already certain to be invalid: {early_violation}"
+            ));
+        }
+        match &end {
+            // The caller prints errors.
+            EndReason::Complete | EndReason::Failed(_) => {}
+            EndReason::Interrupted => {
+                reporter.warning("interrupted: checking the operations recorded so far")
+            }
+            EndReason::Violated => reporter.warning("run ended early: a protocol invariant was violated"),
+        }
+        Ok(end)
+    }
+
+    /// Starts the check that can end the run early. The simulator does without: it is faster than the check, and must
+    /// repeat exactly.
+    fn online_check(&self, reporter: &mut dyn Reporter) -> Option<OnlineCheck> {
+        if !self.spec().fail_fast.unwrap_or_else(in_ci) || self.spec().on.is_sim() {
+            return None;
+        }
+        let workload = self.assembly.checked_workload(&self.deployed.faults).ok()?;
+        let warn = |error| {
+            reporter.warning(&format!("--fail-fast has no effect: cannot check during the run: {error}"))
+        };
+        OnlineCheck::start(&self.run_directory.history_path(), workload.checkers).map_err(warn).ok()
+    }
+}
+
+/// Returns whether this runs in a CI pipeline. CI systems set `CI`; users disable it with `CI=false`.
+fn in_ci() -> bool {
+    let ci = std::env::var("CI").unwrap_or_default();
+    !matches!(ci.trim().to_ascii_lowercase().as_str(), "" | "0" | "false" | "no")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_configuration_has_no_password_and_an_unused_run_leaves_no_directory() {
+        let store = tempfile::tempdir().unwrap();
+        let place = store.path().join("new/store");
+        let words = ["postgres", "--on", "local", "--nemesis", "none", "--store"];
+        let words = [&words[..], &[place.to_str().unwrap(), "--client-option", "password=sesame"]].concat();
+        let test = Test::from(crate::cli::spec_of_words(&words)).prepare().unwrap();
+        assert!(test.run_directory.path.is_dir());
+        let written = serde_json::to_string(&test.test_file()).unwrap();
+        assert!(written.contains("\"password=…\"") && !written.contains("sesame"), "{written}");
+        drop(test);
+        assert_eq!(fs::read_dir(store.path()).unwrap().count(), 0);
+    }
+}

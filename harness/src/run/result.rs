@@ -1,0 +1,98 @@
+//! What a run reports while it goes on, and when it has ended.
+
+use super::Test;
+use crate::check::analyze::Analysis;
+use crate::check::tally::Tally;
+use crate::report::{results, text};
+use crate::store::observations::{self, Observations};
+use crate::store::run_directory::{RunDirectory, TestFile};
+use checkers::Verdict;
+use cluster::HarnessError;
+use history::{History, Time};
+use std::fmt::{self, Display, Formatter};
+
+/// Follows a run. By default each method does nothing.
+pub trait Reporter {
+    /// Receives the time since the start and the counts so far, very often.
+    fn progress(&mut self, _now: Time, _tally: &Tally) {}
+
+    /// Receives the progress of a virtual machine as text. An empty text says that no more progress follows, of either kind.
+    fn status(&mut self, _text: &str) {}
+
+    /// Receives a warning, which does not affect the verdict.
+    fn warning(&mut self, _text: &str) {}
+
+    /// Receives a line of a message about or from a virtual machine.
+    fn output(&mut self, _line: &str) {}
+}
+
+/// The reporter that ignores everything.
+#[derive(Debug, Clone, Copy)]
+pub struct Silent;
+
+impl Reporter for Silent {}
+
+/// A run that has ended, with its verdict. It is displayed as `tribunal test` prints it.
+#[non_exhaustive]
+pub struct RunResult {
+    /// The test, with all that its seed has chosen filled in.
+    pub test: Test,
+    /// The verdict and the reports of the checkers.
+    pub analysis: Analysis,
+    /// The recorded history.
+    pub history: History,
+    /// The configuration of the run, as in `test.json`.
+    pub file: TestFile,
+    /// The directory with the files of the run, such as its history and its report page.
+    pub run_directory: RunDirectory,
+    /// Why the harness failed during the run or its cleanup, if it did; the run may be incomplete then.
+    pub failure: Option<HarnessError>,
+    /// The leaders, terms and messages that were observed.
+    pub observations: Observations,
+    /// A remark on the configuration.
+    pub remark: Option<String>,
+    pub(super) keep_data: bool,
+}
+
+impl RunResult {
+    /// Returns the worst verdict of the checkers.
+    pub fn verdict(&self) -> Verdict {
+        self.analysis.verdict
+    }
+
+    /// Fails a test unless the run is valid and the harness had no error.
+    ///
+    /// # Panics
+    /// In that case, with the explanation and the path of the report page.
+    #[track_caller]
+    pub fn assert_valid(&self) {
+        assert!(self.verdict() == Verdict::Valid && self.failure.is_none(), "{self}");
+    }
+
+    /// Writes the results into the run directory.
+    pub(crate) fn write(&mut self) -> Result<(), HarnessError> {
+        let valid = self.analysis.verdict == Verdict::Valid;
+        if valid {
+            // They explain nothing then, and are larger than the history.
+            self.observations.messages.clear();
+        }
+        let observed = match self.observations == Observations::default() {
+            true => Ok(()),
+            false => self.run_directory.write_json(observations::FILE, &self.observations),
+        };
+        let deleted =
+            if valid && !self.keep_data { results::delete_node_data(&self.run_directory) } else { Ok(()) };
+        let written = results::write(&self.run_directory, &self.file, &self.analysis, &self.history);
+        if let Some(error) = &self.failure {
+            results::write_error(&self.run_directory, Some(&self.analysis), error);
+        }
+        observed.and(deleted).and(written)
+    }
+}
+
+impl Display for RunResult {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(&text::summary(&self.analysis, &self.file, &self.run_directory.path))?;
+        self.failure.iter().try_for_each(|error| writeln!(f, "error:      {error}"))
+    }
+}

@@ -1,0 +1,71 @@
+//! Starts the warden, the process that cleans up if the controller is killed.
+
+use super::program;
+use crate::spec::{STORE, Target};
+use cluster::HarnessError;
+use live::warden::Warden;
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// The warden of a process that only probes which faults are possible. Probes mount disks and create control groups for a moment.
+/// It is stopped on drop, since nothing is left between probes.
+#[derive(Debug)]
+pub struct IdleWarden(Option<Warden>);
+
+impl IdleWarden {
+    /// Starts the warden of a test with the run directory `run`, if its target is probed. If that fails, the test can do without,
+    /// or [`IdleWarden::activate`] returns the error.
+    pub fn before_probes(on: &Target, run: &Path) -> IdleWarden {
+        let probes = !on.is_sim() && !vm::is_guest();
+        IdleWarden(probes.then(|| start(run, engine(on)).ok()).flatten())
+    }
+
+    /// Returns the warden for a test that begins. There may be none if the run creates nothing that would remain after a kill: no
+    /// mounts of lossy disks, containers or control groups. `lossy_disks` is whether nodes store data on disks that can lose it,
+    /// `presses` whether the run injects resource pressure. `run` is the run directory.
+    ///
+    /// # Errors
+    /// If a warden is needed and cannot be started.
+    pub fn activate(
+        &mut self,
+        on: &Target,
+        lossy_disks: bool,
+        presses: bool,
+        run: &Path,
+    ) -> Result<Option<Warden>, HarnessError> {
+        let mounts = lossy_disks && matches!(on, Target::Local | Target::Netns | Target::Docker(_));
+        let is_needed = engine(on).is_some() || mounts || presses && !on.is_deterministic();
+        self.0.take().map(Ok).or_else(|| is_needed.then(|| start(run, engine(on)))).transpose()
+    }
+}
+
+impl Drop for IdleWarden {
+    fn drop(&mut self) {
+        if let Some(warden) = self.0.take() {
+            warden.stop();
+        }
+    }
+}
+
+/// Calls `probe`, which probes in the store or the current directory, while a warden watches this process.
+pub fn watching<T>(probe: impl FnOnce() -> T) -> T {
+    let store = env::var_os("TRIBUNAL_STORE").map_or_else(|| PathBuf::from(STORE), PathBuf::from);
+    let _warden = IdleWarden(start(if store.is_dir() { &store } else { Path::new(".") }, None).ok());
+    probe()
+}
+
+/// Returns the command of the container engine, if the test uses containers.
+fn engine(on: &Target) -> Option<&str> {
+    if let Target::Docker(engine) = on { Some(&engine.command) } else { None }
+}
+
+fn start(run: &Path, engine: Option<&str>) -> Result<Warden, HarnessError> {
+    let program = program::find()?;
+    let missing = |why| HarnessError::new(format!("find the run directory {}", run.display()), why);
+    let run = run.canonicalize().map_err(missing)?;
+    let mut command = Command::new(program);
+    command.args(["warden", "--controller", &std::process::id().to_string(), "--directory"]).arg(run);
+    command.args(engine.into_iter().flat_map(|engine| ["--docker-command", engine]));
+    Warden::start(command)
+}

@@ -1,0 +1,393 @@
+//! Builds the command line that repeats a run.
+
+use super::faults::{NEMESIS_FILE, PLAN_FILE};
+use super::target::REMOTE_DIR;
+use super::{
+    Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, EngineOptions, Faults, HostOptions, Input, Operations,
+    SimOptions, Target, TestSpec, operations,
+};
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default, except
+/// `--password`. Other options may contain passwords too: `passwords::hide` must be called before the arguments are stored
+/// or printed. Plan, nemesis file and operations are named in the directory `copies`, or else as they were read.
+pub fn words(args: &TestSpec, copies: Option<&Path>) -> Vec<String> {
+    // Destructured completely, so that the compiler reports a missing option.
+    let TestSpec {
+        system,
+        set,
+        client_option,
+        on,
+        workload,
+        expect,
+        keys,
+        key_dist,
+        ops_per_key,
+        txn_length,
+        lease,
+        retry,
+        faults,
+        swarm,
+        delay_threads,
+        allow_missing,
+        operations,
+        nodes,
+        concurrency,
+        rate,
+        time_limit,
+        nemesis_interval,
+        timeout,
+        seed,
+        branch,
+        bug,
+        no_heal,
+        fail_fast,
+        store,
+        time_budget,
+        keep_data,
+    } = args;
+    let mut words = Words(vec!["test".to_owned(), system.clone()]);
+    set.iter().for_each(|option| words.if_some("--set", Some(&option.0)));
+    client_option.iter().for_each(|option| words.if_some("--client-option", Some(&option.0)));
+    words.unless("--on", on.name(), Target::Auto.name());
+    words.if_some("--seed", *seed);
+    words.texts([("--workload", workload), ("--expect", expect)]);
+    words.if_some("--keys", *keys);
+    words.if_some("--key-dist", *key_dist);
+    words.if_some("--ops-per-key", *ops_per_key);
+    words.if_some("--txn-length", *txn_length);
+    words.span("--lease", *lease, usual(500, *swarm));
+    words.if_some("--nodes", *nodes);
+    words.if_some("--concurrency", concurrency.as_deref().filter(|n| *swarm || *n != DEFAULT_CONCURRENCY));
+    words.unless("--rate", *rate, DEFAULT_RATE);
+    words.span("--time-limit", Some(*time_limit), Some(30_000));
+    words.span("--nemesis-interval", *nemesis_interval, usual(5_000, *swarm));
+    words.span("--timeout", *timeout, usual(1_000, *swarm));
+    words.files(faults, operations.as_ref(), copies);
+    words.if_some("--nemesis", faults.list());
+    words.if_some("--bug", bug.as_deref());
+    words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
+    words.simulator(on);
+    words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
+    words.0.extend(fail_fast.map(|yes| format!("--fail-fast={yes}")));
+    words.target(on);
+    words.branches(branch);
+    words.flag("--delay-threads", *delay_threads);
+    words.unless("--store", store.display().to_string(), "store".to_owned());
+    words.span("--time-budget", Some(*time_budget), Some(60_000));
+    words.0
+}
+
+/// Returns the default of an option, in milliseconds, with which it can be left out; `None` with `--swarm`, since the seed
+/// would choose a value then.
+fn usual(ms: u128, swarm: bool) -> Option<u128> {
+    (!swarm).then_some(ms)
+}
+
+/// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.
+pub fn quote_for_shell(words: &[String]) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_=+./,:@%".contains(c);
+    let quoted = |word: &String| match !word.is_empty() && word.chars().all(plain) {
+        true => word.clone(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    };
+    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
+}
+
+/// The words of a command line.
+struct Words(Vec<String>);
+
+impl Words {
+    fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
+        flags.into_iter().for_each(|(name, is_set)| self.flag(name, is_set));
+    }
+
+    fn flag(&mut self, name: &str, shown: bool) {
+        self.0.extend(shown.then(|| name.to_owned()));
+    }
+
+    fn if_some(&mut self, name: &str, value: Option<impl Display>) {
+        self.0.extend(value.into_iter().flat_map(|value| [name.to_owned(), value.to_string()]));
+    }
+
+    fn texts<const N: usize>(&mut self, texts: [(&str, &Option<String>); N]) {
+        texts.into_iter().for_each(|(name, text)| self.if_some(name, text.as_deref()));
+    }
+
+    fn unless<T: Display + PartialEq>(&mut self, name: &str, value: T, usual: T) {
+        self.if_some(name, Some(value).filter(|value| *value != usual));
+    }
+
+    fn span(&mut self, name: &str, value: Option<Duration>, usual_ms: Option<u128>) {
+        let other = value.filter(|span| usual_ms.is_none_or(|ms| span.as_nanos() != ms * 1_000_000));
+        let text = |span: Duration| match span.subsec_nanos() % 1_000_000 {
+            _ if span.subsec_nanos() == 0 => format!("{}s", span.as_secs()),
+            0 => format!("{}ms", span.as_millis()),
+            _ => format!("{}ns", span.as_nanos()),
+        };
+        self.if_some(name, other.map(text));
+    }
+
+    fn path(&mut self, name: &str, path: Option<&PathBuf>) {
+        self.if_some(name, path.map(|path| path.display()));
+    }
+
+    fn files(&mut self, faults: &Faults, operations: Option<&Input<Operations>>, copies: Option<&Path>) {
+        let copy = |name: &str, original: Option<&Path>| {
+            copies.map(|run| run.join(name)).or(original.map(Path::to_owned))
+        };
+        if let Faults::Plan(plan) = faults {
+            self.path("--plan", copy(PLAN_FILE, plan.file()).as_ref());
+        }
+        self.path("--operations", operations.and_then(|given| copy(operations::FILE, given.file())).as_ref());
+        if let Faults::File { file, .. } = faults {
+            self.path("--nemesis-file", copy(NEMESIS_FILE, Some(file)).as_ref());
+        }
+    }
+
+    fn simulator(&mut self, on: &Target) {
+        if let Target::Sim(SimOptions { black_box, snapshot_every }) = on {
+            self.if_some("--snapshot-every", *snapshot_every);
+            self.flag("--black-box", *black_box);
+        }
+    }
+
+    fn branches(&mut self, branches: &[Branch]) {
+        let branches: Vec<String> = branches.iter().map(Branch::to_string).collect();
+        self.unless("--branch", branches.join(","), String::new());
+    }
+
+    fn target(&mut self, on: &Target) {
+        match on {
+            Target::Auto | Target::Sim(_) | Target::Local | Target::Netns => {}
+            Target::Vm(machine) => {
+                if machine.engine.image.is_some() {
+                    self.engine(&machine.engine);
+                }
+                self.path("--kernel", machine.kernel.as_ref());
+            }
+            Target::Docker(engine) => self.engine(engine),
+            Target::Ssh(hosts) => self.hosts(hosts),
+        }
+    }
+
+    fn engine(&mut self, EngineOptions { command, program, image, containers, compose }: &EngineOptions) {
+        self.unless("--docker-command", command.as_str(), "docker");
+        self.path("--static-binary", program.as_ref());
+        self.unless("--containers", containers.join(","), String::new());
+        self.path("--compose", compose.as_ref());
+        self.if_some("--image", image.as_deref());
+    }
+
+    fn hosts(&mut self, options: &HostOptions) {
+        let HostOptions {
+            hosts,
+            user,
+            port,
+            config,
+            key,
+            password: _,
+            known_hosts,
+            accept_new_hosts,
+            sudo,
+            remote_dir,
+            program,
+        } = options;
+        self.path("--static-binary", program.as_ref());
+        self.path("--hosts", hosts.as_ref());
+        self.if_some("--ssh-user", user.as_deref());
+        self.if_some("--ssh-port", *port);
+        self.path("--ssh-config", config.as_ref());
+        self.path("--key", key.as_ref());
+        self.path("--known-hosts", known_hosts.as_ref());
+        self.flag("--accept-new-hosts", *accept_new_hosts);
+        self.flag("--sudo", *sudo);
+        self.unless("--remote-dir", remote_dir.as_str(), REMOTE_DIR);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::Args;
+    use crate::cli::spec_of_words;
+    use clap::CommandFactory;
+
+    fn parsed(words: &[&str]) -> TestSpec {
+        spec_of_words(&words[1..])
+    }
+
+    fn command(spec: &TestSpec) -> Vec<String> {
+        words(spec, None)
+    }
+
+    /// Together these lines set every option to a value other than its default.
+    const LINES: [&[&str]; 8] = [
+        &["test", "raft"],
+        &["test", "raft", "--on", "docker", "--compose", "compose.yaml"],
+        &[
+            "test",
+            "raft",
+            "--on",
+            "vm",
+            "--kernel",
+            "linux/boot/vmlinuz",
+            "--branch",
+            "1.5s:3",
+            "--delay-threads",
+        ],
+        &[
+            "test",
+            "raft",
+            "--on",
+            "sim",
+            "--seed",
+            "7",
+            "--workload",
+            "append",
+            "--expect",
+            "serializable",
+            "--keys",
+            "4",
+            "--key-dist",
+            "zipf",
+            "--ops-per-key",
+            "50",
+            "--txn-length",
+            "2-3",
+            "--lease",
+            "2s",
+            "--retry",
+            "--nodes",
+            "3",
+            "--concurrency",
+            "3n",
+            "--rate",
+            "0.5",
+            "--time-limit",
+            "90s",
+            "--nemesis-interval",
+            "1500ms",
+            "--timeout",
+            "2s",
+            "--nemesis",
+            "partition:ring,kill@new-leader",
+            "--bug",
+            "stale-local-reads",
+            "--snapshot-every",
+            "50",
+            "--black-box",
+            "--no-heal",
+            "--fail-fast=false",
+            "--allow-missing",
+            "--store",
+            "a place/b",
+            "--time-budget",
+            "5m",
+            "--keep-data",
+        ],
+        // With --swarm, defaults must be repeated too.
+        &[
+            "test",
+            "raft",
+            "--nemesis-file",
+            "it's mine.toml",
+            "--swarm",
+            "--fail-fast",
+            "--concurrency",
+            "2n",
+            "--timeout",
+            "1s",
+            "--lease",
+            "500ms",
+            "--nemesis-interval",
+            "5s",
+        ],
+        &[
+            "test",
+            "./kv.toml",
+            "--client-option",
+            "isolation=serializable",
+            "--on",
+            "docker",
+            "--image",
+            "kv:latest",
+            "--set",
+            "a=b c",
+        ],
+        &[
+            "test",
+            "raft",
+            "--on",
+            "docker",
+            "--docker-command",
+            "podman",
+            "--static-binary",
+            "/opt/tribunal",
+            "--containers",
+            "a,b,c",
+            "--plan",
+            "plan.json",
+            "--operations",
+            "operations.json",
+        ],
+        &[
+            "test",
+            "raft",
+            "--on",
+            "ssh",
+            "--hosts",
+            "hosts",
+            "--ssh-user",
+            "me",
+            "--ssh-port",
+            "2222",
+            "--ssh-config",
+            "ssh.conf",
+            "--key",
+            "id",
+            "--known-hosts",
+            "known",
+            "--accept-new-hosts",
+            "--sudo",
+            "--remote-dir",
+            "/srv/x",
+        ],
+    ];
+
+    #[test]
+    fn every_option_is_repeated_with_the_same_meaning() {
+        let mut repeated = Vec::new();
+        for words in LINES {
+            let (args, secret) = (parsed(words), [words, &["--password", "open sesame"]].concat());
+            let mut repeated_words = command(&args);
+            assert!(!command(&parsed(&secret)).iter().any(|word| word.contains("sesame")));
+            let parsed_again = parsed(&repeated_words.iter().map(String::as_str).collect::<Vec<_>>());
+            assert_eq!(parsed_again, args, "{repeated_words:?}");
+            repeated.append(&mut repeated_words);
+        }
+        let command = Args::command();
+        let test = command.find_subcommand("test").unwrap();
+        let options = test.get_arguments().filter_map(|option| option.get_long());
+        for option in options.filter(|option| !matches!(*option, "help" | "password" | "quiet")) {
+            let there = |word: &String| {
+                word.strip_prefix("--").map(|word| word.split('=').next()) == Some(Some(option))
+            };
+            assert!(repeated.iter().any(there), "--{option} is missing in LINES or in the repeated command");
+        }
+    }
+
+    #[test]
+    fn quoted_words_are_parsed_unchanged_by_a_shell() {
+        let words = command(&parsed(&["test", "raft", "--plan", "it's a plan; $HOME"]));
+        let script = format!("printf '%s\\n' {}", quote_for_shell(&words));
+        let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
+        assert_eq!(String::from_utf8(output.stdout).unwrap().lines().collect::<Vec<_>>(), words);
+        assert_eq!(
+            quote_for_shell(&["test".to_owned(), "partition:ring,kill@new-leader".to_owned()]),
+            "test partition:ring,kill@new-leader"
+        );
+    }
+}

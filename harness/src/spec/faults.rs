@@ -1,0 +1,393 @@
+//! Turns the nemesis options into a fault plan.
+
+use super::{Faults, Input, Target, TestSpec};
+use cluster::{Abilities, HarnessError};
+use history::{FaultKind, Rng};
+use nemesis::{FaultSpec, NemesisSpec, Plan, Selector};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use systems::SystemSpec;
+
+/// The default faults, as far as the system tolerates them and the target supports them.
+pub const DEFAULT_FAULTS: [FaultKind; 4] =
+    [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause, FaultKind::Packets];
+
+/// The default average duration of a fault.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The name of the file in the run directory with a copy of the nemesis file.
+pub const NEMESIS_FILE: &str = "nemesis.toml";
+
+/// The name of the file in the run directory with the plan.
+pub const PLAN_FILE: &str = "plan.json";
+
+/// The default number of nodes.
+const DEFAULT_NODES: u16 = 5;
+
+/// The faults of a run: those that were requested, and the plan of when each is injected.
+#[derive(Debug)]
+pub struct PlannedFaults {
+    /// The faults as a list for `--nemesis`, without settings that only a nemesis file can have; `none` if the run
+    /// follows a given plan.
+    pub nemesis: String,
+    /// The kinds of faults that the run injects.
+    pub kinds: Vec<FaultKind>,
+    /// The plan of the run: which fault is injected when.
+    pub plan: Plan,
+    /// The average duration of a fault, and the average time from the beginning of one fault to that of the next.
+    pub interval: Duration,
+    /// The requested faults that the target does not support, with the reason.
+    pub missing: BTreeMap<FaultKind, String>,
+    /// The faults that would have been chosen for the user, but not with this system, target or number of nodes; with the reason.
+    pub left_out: BTreeMap<FaultKind, String>,
+    /// Whether only the seed chose the kinds, so that none of them has to take effect.
+    pub optional: bool,
+    /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
+    pub extensible: Option<NemesisSpec>,
+}
+
+/// Returns the number of nodes of a run: that of `--nodes`, or one that `rng` chooses with `--swarm`, or 5.
+pub fn number_of_nodes(args: &TestSpec, rng: &Rng) -> u16 {
+    args.nodes.unwrap_or_else(|| if args.swarm { nemesis::swarm_size(rng) } else { DEFAULT_NODES })
+}
+
+/// Returns whether nodes need lossy disks, which can lose unsynced data and inject I/O errors: if disk faults or power
+/// cuts are requested and supported.
+pub fn needs_lossy_disks(args: &TestSpec) -> bool {
+    // Hosts report themselves whether they support such disks.
+    !args.on.is_sim()
+        && args.on.containers().is_empty()
+        && requests(args, &["crash", "disk"])
+        && (matches!(args.on, Target::Ssh(_)) || linux::disk::check_support_at(&args.store).is_ok())
+}
+
+/// Returns whether membership changes are requested, which need spare nodes. A misspelt fault counts too: the error about it
+/// lists the faults that the cluster supports, and without spare nodes it would lack `members`.
+pub fn changes_members(args: &TestSpec) -> bool {
+    let is_known = |item: &str| {
+        let name = item.split([':', '@']).next().unwrap_or_default().trim();
+        ["all", "none", TOGETHER].contains(&name) || FaultKind::ALL.iter().any(|kind| kind.name() == name)
+    };
+    let misspelt = args.faults.list().is_some_and(|list| !list.split(',').all(is_known));
+    misspelt || requests(args, &["members"])
+}
+
+/// Returns whether one of these kinds of faults is requested.
+fn requests(args: &TestSpec, kinds: &[&str]) -> bool {
+    let written = match &args.faults {
+        Faults::Default => return args.swarm,
+        Faults::List(list) if without_together(list).0 == "all" => return true,
+        Faults::List(text) | Faults::File { text, .. } => text.to_ascii_lowercase(),
+        Faults::Plan(plan) => plan.text().to_ascii_lowercase(),
+    };
+    kinds.iter().any(|kind| written.contains(kind))
+}
+
+impl PlannedFaults {
+    /// Builds the fault plan for a cluster with this number of nodes, which supports the faults in `abilities`. `rng`
+    /// chooses what the options in `args` leave open.
+    ///
+    /// # Errors
+    /// If the options are invalid, or the target does not support a requested fault.
+    pub fn new(
+        args: &TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+        abilities: &Abilities,
+        rng: &Rng,
+    ) -> Result<PlannedFaults, HarnessError> {
+        let planned =
+            if let Faults::Plan(plan) = &args.faults { Some(read_plan(plan, nodes)?) } else { None };
+        let mut spec = match &planned {
+            Some(_) => NemesisSpec::new(Vec::new(), interval(args, rng)),
+            None => nemesis_spec(args, system, nodes, abilities, rng)?,
+        };
+        spec.fault_specs
+            .iter()
+            .try_for_each(|fault| {
+                fault.check_nodes(nodes).and_then(|()| fault.check_messages(&abilities.messages))
+            })
+            .map_err(|error| HarnessError::new("inject the requested faults", error))?;
+        let mut kinds = match &planned {
+            Some(plan) => plan.0.iter().map(|step| step.intent.kind()).collect(),
+            None => spec.kinds(),
+        };
+        kinds.sort_unstable();
+        kinds.dedup();
+        let missing: BTreeMap<FaultKind, String> =
+            kinds.iter().filter_map(|kind| Some((*kind, unsupported(*kind, abilities)?))).collect();
+        if let Some((kind, why)) = missing.first_key_value()
+            && !args.allow_missing
+        {
+            return Err(HarnessError::new(format!("inject {kind}"), why).advise(
+                "`tribunal doctor` shows what each target supports; --allow-missing continues without this fault.",
+            ));
+        }
+        kinds.retain(|kind| !missing.contains_key(kind));
+        spec.fault_specs.retain(|fault| kinds.contains(&fault.kind));
+        let plan = match planned {
+            Some(plan) => {
+                Plan(plan.0.into_iter().filter(|step| kinds.contains(&step.intent.kind())).collect())
+            }
+            None => {
+                let plan = nemesis::limited_plan(&spec, args.time_limit, rng.split("plan")).map_err(|why| {
+                    HarnessError::new("plan the faults", why)
+                        .advise("Use a shorter --time-limit or a longer --nemesis-interval, and `tribunal sweep` for many runs.")
+                })?;
+                if system.reports_leader() { plan } else { plan.without_leaders() }
+            }
+        };
+        let mut listed: Vec<String> = spec.fault_specs.iter().map(FaultSpec::to_string).collect();
+        listed.extend(spec.together.then(|| TOGETHER.to_owned()));
+        let nemesis = if listed.is_empty() { "none".to_owned() } else { listed.join(",") };
+        let left_out = left_out(args, system, nodes, abilities)?;
+        // Otherwise the user has chosen when faults or operations end.
+        let is_open =
+            !args.faults.is_plan() && args.operations.is_none() && spec.stop.is_none() && !args.no_heal;
+        let (interval, extensible) = (spec.interval, is_open.then_some(spec));
+        let optional = args.swarm && args.faults == Faults::Default;
+        Ok(PlannedFaults { nemesis, kinds, plan, interval, missing, left_out, optional, extensible })
+    }
+}
+
+/// Returns why a cluster does not support a kind of fault; `None` if it does.
+fn unsupported(kind: FaultKind, abilities: &Abilities) -> Option<String> {
+    match abilities.faults.get(&kind) {
+        Some(ability) => ability.clone().err(),
+        None => Some("this target does not support it".to_owned()),
+    }
+}
+
+/// Returns why a fault that a system documents cannot be chosen for this cluster; `None` if it can.
+fn obstacle(fault: &FaultSpec, nodes: u16, abilities: &Abilities) -> Option<String> {
+    // A system that tolerates the loss of only some nodes needs a majority of others to recover them.
+    let needs_majority = match fault.kind {
+        FaultKind::Partition | FaultKind::Packets if nodes == 1 => {
+            return Some("a single node has no links".to_owned());
+        }
+        FaultKind::Kill | FaultKind::Crash => {
+            matches!(fault.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird))
+        }
+        kind => kind == FaultKind::Damage,
+    };
+    let too_few = || format!("{fault} would leave no majority of {nodes} nodes: use --nodes 3");
+    unsupported(fault.kind, abilities).or_else(|| (needs_majority && nodes < 3).then(too_few))
+}
+
+/// Returns the faults that a system documents to tolerate, also damage to its data.
+fn documented_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, HarnessError> {
+    let survives = system.survives();
+    if survives.is_empty() {
+        return Ok(Vec::new());
+    }
+    let doing = || format!("use `faults` in [guarantees] of {}", system.name());
+    FaultSpec::parse_list(&survives, abilities).map_err(|error| HarnessError::new(doing(), error))
+}
+
+/// Returns the faults that a system documents to tolerate and the cluster supports. `damage` is never among them, because even
+/// a correct system may not survive it.
+///
+/// # Errors
+/// If the system's definition names an unknown fault.
+pub fn tolerated_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, HarnessError> {
+    let mut faults = documented_faults(system, abilities)?;
+    faults.retain(|fault| fault.kind.is_survivable() && unsupported(fault.kind, abilities).is_none());
+    Ok(faults)
+}
+
+/// Returns the kinds of faults that are left out although the user did not exclude them, each with the reason.
+fn left_out(
+    args: &TestSpec,
+    system: &SystemSpec,
+    nodes: u16,
+    abilities: &Abilities,
+) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
+    let is_all = args.faults.list().map(|list| without_together(list).0 == "all");
+    if args.faults.is_written() || is_all == Some(false) {
+        return Ok(BTreeMap::new());
+    }
+    let documented = documented_faults(system, abilities)?;
+    let reason = |kind: FaultKind| {
+        let of_kind = documented.iter().filter(|fault| fault.kind == kind);
+        let obstacles: Option<Vec<String>> = of_kind.map(|fault| obstacle(fault, nodes, abilities)).collect();
+        let undocumented = || format!("not among the faults that {} documents to tolerate", system.name());
+        obstacles?.pop().or_else(|| DEFAULT_FAULTS.contains(&kind).then(undocumented))
+    };
+    let is_wanted = |kind: &FaultKind| is_all.is_some() || args.swarm || DEFAULT_FAULTS.contains(kind);
+    Ok(FaultKind::survivable().filter(is_wanted).filter_map(|kind| Some((kind, reason(kind)?))).collect())
+}
+
+/// The word in a list of faults that lets some of them coincide.
+const TOGETHER: &str = "together";
+
+/// Returns the list without this word, and whether it was there.
+fn without_together(list: &str) -> (String, bool) {
+    let items: Vec<&str> = list.split(',').map(str::trim).collect();
+    let others: Vec<&str> = items.iter().copied().filter(|item| *item != TOGETHER).collect();
+    (others.join(","), others.len() < items.len())
+}
+
+fn interval(args: &TestSpec, rng: &Rng) -> Duration {
+    let default_interval =
+        || if args.swarm { nemesis::swarm_interval(DEFAULT_INTERVAL, rng) } else { DEFAULT_INTERVAL };
+    args.nemesis_interval.unwrap_or_else(default_interval)
+}
+
+fn nemesis_spec(
+    args: &TestSpec,
+    system: &SystemSpec,
+    nodes: u16,
+    abilities: &Abilities,
+    rng: &Rng,
+) -> Result<NemesisSpec, HarnessError> {
+    let interval = interval(args, rng);
+    let possible = |mut faults: Vec<FaultSpec>| {
+        faults.retain(|fault| obstacle(fault, nodes, abilities).is_none());
+        faults
+    };
+    let tolerated = possible(tolerated_faults(system, abilities)?);
+    let listed = |list: &str| {
+        let (list, together) = without_together(list);
+        let faults =
+            if list == "all" { Ok(tolerated.clone()) } else { FaultSpec::parse_list(&list, abilities) };
+        let faults = faults.map_err(|error| HarnessError::new("use --nemesis", error))?;
+        Ok::<_, HarnessError>(NemesisSpec { together, ..NemesisSpec::new(faults, interval) })
+    };
+    let spec = match &args.faults {
+        Faults::File { file, text } => NemesisSpec::read(text, interval)
+            .map_err(|error| HarnessError::new(format!("use the nemesis file {}", file.display()), error))?,
+        Faults::List(list) => listed(list)?,
+        _ if args.swarm => NemesisSpec::new(possible(documented_faults(system, abilities)?), interval),
+        _ => {
+            let usual = |fault: &FaultSpec| DEFAULT_FAULTS.contains(&fault.kind);
+            NemesisSpec::new(tolerated.into_iter().filter(usual).collect(), interval)
+        }
+    };
+    let lacks_leader = |fault: &FaultSpec| fault.needs_leader() && !system.reports_leader();
+    check_leader(system, &spec.fault_specs)?;
+    let mut spec = if args.swarm { nemesis::swarm(spec, &abilities.messages, rng) } else { spec };
+    // A swarm may add a fault that waits for a new leader.
+    spec.fault_specs.retain(|fault| !lacks_leader(fault));
+    Ok(spec)
+}
+
+/// Refuses faults that select the leader of a system that reports none.
+///
+/// # Errors
+/// If there is such a fault.
+pub fn check_leader(system: &SystemSpec, faults: &[FaultSpec]) -> Result<(), HarnessError> {
+    let Some(fault) = faults.iter().find(|fault| fault.needs_leader() && !system.reports_leader()) else {
+        return Ok(());
+    };
+    let why = format!("the nodes of {} do not report which of them is the leader", system.name());
+    Err(HarnessError::new(format!("inject {fault}"), why).advise(
+        "Select other nodes or moments, or add the probe `leader` to [cluster] in the definition (docs/reference/definitions.md).",
+    ))
+}
+
+fn read_plan(plan: &Input<Plan>, nodes: u16) -> Result<Plan, HarnessError> {
+    Plan::read(&plan.text(), nodes).map_err(|error| {
+        let name = plan.file().unwrap_or(Path::new("of the test"));
+        HarnessError::new(format!("follow the plan {}", name.display()), error)
+            .advise("See docs/reference/plans.md for the format of plans.")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::spec_of_words;
+
+    fn planned_with(args: &[&str]) -> Result<PlannedFaults, HarnessError> {
+        planned_for("raft", args, 1)
+    }
+
+    fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, HarnessError> {
+        let args = spec_of_words(&[&[system], args].concat());
+        let mut faults: BTreeMap<_, _> = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
+        faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
+        PlannedFaults::new(
+            &args,
+            &systems::find(system)?,
+            5,
+            &Abilities { faults, ..Abilities::default() },
+            &Rng::new(seed),
+        )
+    }
+
+    #[test]
+    fn no_fault_is_planned_for_the_leader_of_a_system_that_reports_none() {
+        let count = |system, args: &[&str], word| {
+            let plans = (0..tiers::scaled(12, 50))
+                .map(|seed| format!("{:?}", planned_for(system, args, seed).unwrap()));
+            plans.filter(|plan| plan.contains(word)).count()
+        };
+        for (args, word) in [(&[][..], "Primaries"), (&["--swarm"], "Primaries"), (&["--swarm"], "NewLeader")]
+        {
+            assert!(count("etcd", args, word) > 0, "{args:?} {word}");
+            assert_eq!(count("nats", args, word), 0, "{args:?} {word}");
+        }
+        for fault in ["kill:primaries", "pause@new-leader"] {
+            planned_for("etcd", &["--nemesis", fault], 1).unwrap();
+            let refused = planned_for("nats", &["--nemesis", fault], 1).unwrap_err().to_string();
+            assert!(refused.contains(fault) && refused.contains("do not report"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn unsupported_faults_are_refused_without_allow_missing() {
+        let refused = planned_with(&["--nemesis", "kill,crash"]).unwrap_err().to_string();
+        assert!(refused.contains("no power switch") && refused.contains("--allow-missing"), "{refused}");
+        let asked_for = planned_with(&["--nemesis", "kill,crash", "--allow-missing"]).unwrap();
+        assert_eq!(asked_for.kinds, [FaultKind::Kill]);
+        assert_eq!(asked_for.missing.get(&FaultKind::Crash).map(String::as_str), Some("no power switch"));
+        assert!(asked_for.plan.0.iter().all(|step| step.intent.kind() == FaultKind::Kill));
+        assert!(!asked_for.plan.0.is_empty());
+        let all = planned_with(&["--nemesis", "all"]).unwrap();
+        let can: Vec<FaultKind> = FaultKind::survivable().filter(|kind| *kind != FaultKind::Crash).collect();
+        assert!(
+            all.kinds == can && all.missing.is_empty(),
+            "all that the target supports and a correct system survives"
+        );
+    }
+
+    #[test]
+    fn all_faults_may_coincide_and_are_still_those_that_the_system_tolerates() {
+        let kinds = |list| planned_for("gossip", &["--nemesis", list], 1).unwrap().kinds;
+        assert_eq!(kinds("all,together"), kinds("all"));
+        assert_ne!(
+            kinds("all"),
+            planned_with(&["--nemesis", "all"]).unwrap().kinds,
+            "gossip does not tolerate all of them"
+        );
+    }
+
+    #[test]
+    fn a_misspelt_fault_counts_as_a_membership_change() {
+        for (list, expected) in [("members", true), ("member", true), ("kill:one,pause@started", false)] {
+            let args = spec_of_words(&["raft", "--nemesis", list]);
+            assert_eq!(changes_members(&args), expected, "{list}");
+        }
+    }
+
+    #[test]
+    fn faults_on_unknown_nodes_are_refused() {
+        let refused = planned_with(&["--nemesis", "pause:n6"]).unwrap_err().to_string();
+        assert!(refused.contains("n6 is not in a cluster of 5 nodes"), "{refused}");
+    }
+
+    #[test]
+    fn a_swarm_equals_the_faults_that_it_chose() {
+        let swarm = planned_with(&["--swarm"]).unwrap();
+        let interval = format!("{}ms", swarm.interval.as_millis());
+        let typed = planned_with(&["--nemesis", &swarm.nemesis, "--nemesis-interval", &interval]).unwrap();
+        assert_eq!(typed.plan, swarm.plan);
+        assert!(!swarm.kinds.contains(&FaultKind::Crash), "the target does not support crashes");
+        let fixed =
+            planned_with(&["--swarm", "--nemesis", "kill,pause", "--nemesis-interval", "3s"]).unwrap();
+        assert_eq!(fixed.interval, Duration::from_secs(3));
+        let among = [FaultKind::Kill, FaultKind::Pause];
+        assert!(fixed.kinds.iter().all(|kind| among.contains(kind)), "{:?}", fixed.kinds);
+    }
+}

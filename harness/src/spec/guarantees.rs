@@ -1,0 +1,64 @@
+//! The section `[guarantees]` of a definition, read with the names of workloads and levels. `test` and `doctor` both check it here.
+
+use crate::spec::suggest;
+use cluster::HarnessError;
+use std::path::Path;
+use systems::Definition;
+use workloads::{SINGLE_LEVEL, WorkloadInfo};
+
+/// A workload, and the consistency level that a system documents for it.
+pub type Guarantee = (&'static WorkloadInfo, &'static str);
+
+/// Returns the guarantees of a definition, in the order in which workloads are listed.
+///
+/// # Errors
+/// If one names no workload or no level of it, or a workload is there twice.
+pub fn of(definition: &Definition) -> Result<Vec<Guarantee>, String> {
+    let mut guarantees: Vec<Guarantee> = Vec::new();
+    for (name, level) in &definition.guarantees.workloads {
+        let invalid = |why: String| format!("{name} = {level:?} in [guarantees]: {why}");
+        let workload = workloads::lookup(name).map_err(|why| {
+            let known = workloads::WORKLOADS.iter().map(|entry| entry.name).chain(["faults"]);
+            invalid(format!("{why}{}", suggest::hint(name, known)))
+        })?;
+        // The table of protocols has this word for workloads with only one level.
+        let is_yes = history::typed::name(level) == "yes" && workload.levels() == [SINGLE_LEVEL];
+        let level = if is_yes { SINGLE_LEVEL } else { workload.level(level).map_err(invalid)? };
+        if guarantees.iter().any(|(other, _)| other.name == workload.name) {
+            return Err(invalid(format!("the workload {} is there twice: remove one", workload.name)));
+        }
+        guarantees.push((workload, level));
+    }
+    guarantees
+        .sort_by_key(|(workload, _)| workloads::WORKLOADS.iter().position(|it| it.name == workload.name));
+    Ok(guarantees)
+}
+
+/// Checks what parsing a definition does not: the options of its client, and that this can execute each documented workload.
+///
+/// # Errors
+/// If one of them is invalid.
+pub fn check(definition: &Definition) -> Result<Vec<Guarantee>, HarnessError> {
+    let invalid = |why: String| HarnessError::new(format!("test {}", definition.name), why);
+    let guarantees = of(definition).map_err(invalid)?;
+    // No client is started.
+    let served = systems::drivers::driver(&definition.client, Path::new("")).map_err(invalid)?.serves();
+    for (workload, _) in &guarantees {
+        if let Some(call) = workload.calls.iter().find(|call| !served.contains(call)) {
+            let name = workload.name;
+            return Err(invalid(format!("it does not support {call}, which the workload {name} needs"))
+                .advise(format!("Remove {name} from [guarantees], or give [client] this operation.")));
+        }
+    }
+    Ok(guarantees)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_shipped_definitions_are_valid() {
+        for definition in systems::shipped_definitions() {
+            super::check(&definition).map(drop).unwrap();
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! What to test, where, and under which faults: a value that can be changed, compared and serialised.
+
+pub(crate) mod command;
+pub(crate) mod faults;
+pub(crate) mod guarantees;
+mod input;
+pub(crate) mod operations;
+pub(crate) mod passwords;
+pub(crate) mod setup;
+pub(crate) mod suggest;
+pub(crate) mod swarm;
+pub(crate) mod target;
+mod values;
+
+pub use input::{Faults, Input};
+pub use operations::Operations;
+pub use passwords::{Secret, Setting};
+pub use target::{EngineOptions, HostOptions, SimOptions, Target, VmOptions};
+pub use values::{Branch, TxnLength};
+
+use cluster::HarnessError;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::time::Duration;
+use workloads::KeyDistribution;
+
+/// The default number of clients: twice the number of nodes.
+pub const DEFAULT_CONCURRENCY: &str = "2n";
+
+/// The default time after which a client gives up on an operation.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The default rate, in operations per second.
+pub const DEFAULT_RATE: f64 = 200.0;
+
+/// The default directory in which each run gets a directory of its own.
+pub const STORE: &str = "store";
+
+/// Why a plan and an interval of faults exclude each other.
+pub(crate) const NEMESIS_INTERVAL_OF_PLAN: &str = "the plan defines the times of its faults";
+
+/// The description of a test. Its fields are the options of `tribunal test`, and errors name them so.
+///
+/// What is `None` gets a default, or with `swarm` a value that the seed chooses. The result of a run has the description with
+/// these choices filled in.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TestSpec {
+    /// The system under test: a name such as `raft` or `etcd`, or the path of a definition.
+    pub system: String,
+    /// Changes of the section `[settings]` of its definition.
+    pub set: Vec<Setting>,
+    /// Changes of the section `[client]` of its definition.
+    pub client_option: Vec<Setting>,
+    /// The known bug to enable in the system.
+    pub bug: Option<String>,
+    /// Where the nodes run.
+    pub on: Target,
+    /// The number of nodes.
+    pub nodes: Option<u16>,
+    /// The name of the workload.
+    pub workload: Option<String>,
+    /// The consistency model to check.
+    pub expect: Option<String>,
+    /// The number of keys in use at a time.
+    pub keys: Option<u32>,
+    /// The distribution of operations over keys.
+    pub key_dist: Option<KeyDistribution>,
+    /// The number of operations on a key before a new key replaces it.
+    pub ops_per_key: Option<u32>,
+    /// The number of operations in a transaction.
+    pub txn_length: Option<TxnLength>,
+    /// The lease of a lock; zero for locks that do not expire.
+    pub lease: Option<Duration>,
+    /// The operations to repeat instead of generated ones.
+    pub operations: Option<Input<Operations>>,
+    /// The number of clients, or a multiple of the number of nodes such as `2n`.
+    pub concurrency: Option<String>,
+    /// The operations per second of all clients together; 0 for no limit.
+    pub rate: f64,
+    /// The time after which a client records an unanswered operation as unknown.
+    pub timeout: Option<Duration>,
+    /// Whether clients retry unanswered and rejected operations on other nodes.
+    pub retry: bool,
+    /// The duration of the main phase.
+    pub time_limit: Duration,
+    /// The faults to inject.
+    pub faults: Faults,
+    /// The average duration of a fault, and of the pause before the next fault of its kind.
+    pub nemesis_interval: Option<Duration>,
+    /// Whether single threads of the nodes are delayed at random moments.
+    pub delay_threads: bool,
+    /// Whether the test continues without requested faults that the target cannot inject.
+    pub allow_missing: bool,
+    /// Whether faults stay during the final reads.
+    pub no_heal: bool,
+    /// The seed of all random choices.
+    pub seed: Option<u64>,
+    /// Whether the seed chooses what is left open.
+    pub swarm: bool,
+    /// The moments at which the run continues with another seed.
+    pub branch: Vec<Branch>,
+    /// Whether the main phase ends as soon as the verdict is certain to be invalid; by default only in CI.
+    pub fail_fast: Option<bool>,
+    /// The time limit for checking.
+    pub time_budget: Duration,
+    /// The directory for run directories.
+    pub store: PathBuf,
+    /// Whether the nodes' data directories are kept even if the verdict is valid.
+    pub keep_data: bool,
+}
+
+impl TestSpec {
+    /// Describes the test that `tribunal test SYSTEM` runs.
+    pub fn new(system: impl Into<String>) -> TestSpec {
+        let store = std::env::var_os("TRIBUNAL_STORE").filter(|store| !store.is_empty());
+        TestSpec {
+            system: system.into(),
+            set: Vec::new(),
+            client_option: Vec::new(),
+            bug: None,
+            on: Target::Auto,
+            nodes: None,
+            workload: None,
+            expect: None,
+            keys: None,
+            key_dist: None,
+            ops_per_key: None,
+            txn_length: None,
+            lease: None,
+            operations: None,
+            concurrency: None,
+            rate: DEFAULT_RATE,
+            timeout: None,
+            retry: false,
+            time_limit: Duration::from_secs(30),
+            faults: Faults::Default,
+            nemesis_interval: None,
+            delay_threads: false,
+            allow_missing: false,
+            no_heal: false,
+            seed: None,
+            swarm: false,
+            branch: Vec::new(),
+            fail_fast: None,
+            time_budget: Duration::from_secs(60),
+            store: store.map_or_else(|| PathBuf::from(STORE), PathBuf::from),
+            keep_data: false,
+        }
+    }
+
+    /// Returns the number of clients as it was written, or its default.
+    pub fn concurrency(&self) -> &str {
+        self.concurrency.as_deref().unwrap_or(DEFAULT_CONCURRENCY)
+    }
+
+    /// Returns the timeout of operations, or its default.
+    pub fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    /// Returns the test with these operations and faults, and without the options that generate others.
+    #[must_use]
+    pub fn following(self, operations: Operations, faults: Faults) -> TestSpec {
+        TestSpec {
+            operations: Some(Input::Value(operations)),
+            faults,
+            keys: None,
+            key_dist: None,
+            ops_per_key: None,
+            txn_length: None,
+            lease: None,
+            nemesis_interval: None,
+            swarm: false,
+            branch: Vec::new(),
+            ..self
+        }
+    }
+
+    /// Refuses options that the run would ignore although they change what is tested.
+    pub(crate) fn refuse_without_effect(&self) -> Result<(), HarnessError> {
+        let (on, branch) = (&self.on, &self.branch);
+        let has_threads = matches!(on, Target::Local | Target::Netns | Target::Vm(_));
+        let refusals = [
+            (!branch.is_empty() && !on.is_deterministic(), "--branch", "it requires --on sim or --on vm"),
+            (branch.len() > 1 && on.is_vm(), "--branch", "a run in a virtual machine can only branch once"),
+            (!branch.is_sorted_by_key(|branch| branch.at), "--branch", "the times must be in order"),
+            (self.delay_threads && !has_threads, "--delay-threads", "it requires --on vm, netns or local"),
+            (
+                self.faults.is_plan() && self.nemesis_interval.is_some(),
+                "--nemesis-interval",
+                NEMESIS_INTERVAL_OF_PLAN,
+            ),
+        ];
+        match refusals.into_iter().find(|(applies, ..)| *applies) {
+            Some((_, flag, why)) => Err(HarnessError::new(format!("use {flag}"), why)),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::spec_of_words;
+
+    #[test]
+    fn the_defaults_are_those_of_the_command_line() {
+        assert_eq!(TestSpec::new("raft"), spec_of_words(&["raft"]));
+    }
+
+    #[test]
+    fn a_test_is_serialised_whole_but_without_its_passwords() {
+        let words =
+            "etcd --on ssh --hosts h --password sesame --set admin_password=sesame --set a=1 --key-dist zipf";
+        let spec = spec_of_words(&words.split(' ').collect::<Vec<_>>());
+        let text = serde_json::to_string(&spec).unwrap();
+        assert!(!text.contains("sesame") && !format!("{spec:?}").contains("sesame"), "{text}");
+        let read: TestSpec = serde_json::from_str(&text).unwrap();
+        assert_eq!(command::words(&read, None), passwords::hide(&command::words(&spec, None)));
+    }
+
+    #[test]
+    fn listed_operations_and_faults_are_repeated_without_branches() {
+        let spec = spec_of_words(&["raft", "--on", "sim", "--branch", "5s:1,7s:2"]);
+        assert_eq!(spec.branch.len(), 2);
+        assert!(spec.following(Operations::default(), Faults::Default).branch.is_empty());
+    }
+}

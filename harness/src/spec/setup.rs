@@ -1,0 +1,296 @@
+//! Derives the parts of a test from its arguments, and refuses values that make no sense.
+
+use super::target::SPARES;
+use super::{Setting, Target, TestSpec, TxnLength, faults, guarantees, passwords, suggest};
+use cluster::{Abilities, HarnessError};
+use history::Rng;
+use protocols::Bug;
+use std::time::Duration;
+use systems::SystemSpec;
+use workloads::{Settings, Workload, WorkloadInfo};
+
+/// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can extend the main phase.
+const RESERVE: Duration = Duration::from_secs(3600);
+
+/// Returns the settings of the workload of a test.
+pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
+    Settings {
+        rate: (args.rate > 0.0).then_some(args.rate),
+        // The run ends the main phase.
+        time_limit: args.time_limit.saturating_add(RESERVE),
+        ops: None,
+        keys: args.keys,
+        key_distribution: args.key_dist,
+        calls_per_key: args.ops_per_key,
+        txn_length: args.txn_length.map(|TxnLength(least, most)| (least, most)),
+        lease: args.lease,
+        all_edges: system.supports_all_edges(),
+    }
+}
+
+/// Returns the workload of a test, whose operations `rng` chooses, and the consistency model to check: the one in
+/// `--expect`, or what the system documents.
+///
+/// # Errors
+/// If the workload does not exist, or does not support a setting or the consistency model.
+pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workload, String), HarnessError> {
+    let settings = settings(args, system);
+    let name = args.workload.as_deref().unwrap_or_else(|| default_workload(system));
+    let found = workloads::lookup(name).map_err(|why| {
+        let known = workloads::WORKLOADS.iter().map(|entry| entry.name);
+        format!("{why}{}", suggest::hint(name, known))
+    });
+    let reached = found.and_then(|entry| {
+        let claimed = documented_level(system, entry);
+        let level = entry.level(args.expect.as_deref().map_or(claimed, Ok)?)?;
+        Ok((entry.workload(&settings, Some(level), rng)?, level.to_owned()))
+    });
+    reached.map_err(|why| HarnessError::new(format!("use the workload {name:?}"), why))
+}
+
+/// Returns the system under test.
+///
+/// # Errors
+/// If there is no system of that name, or it cannot run on the target.
+pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
+    let system = systems::find(&args.system).map_err(|error| {
+        let hint = suggest::hint(&args.system, systems::names());
+        HarnessError { why: error.why + &hint, ..error }
+    })?;
+    let revealed = |settings: &[Setting], reveal: fn(&str) -> Result<String, String>| {
+        let texts = settings.iter().map(|setting| reveal(&setting.0)).collect::<Result<Vec<_>, _>>();
+        texts.map_err(|why| HarnessError::new("use a password", why))
+    };
+    let set = revealed(&args.set, passwords::setting)?;
+    let system = system.with_options(&set, &revealed(&args.client_option, passwords::client_option)?)?;
+    if let SystemSpec::Defined(definition) = &system {
+        guarantees::check(definition)?;
+    }
+    if matches!(system, SystemSpec::Defined(_)) && args.on.is_sim() {
+        let why = format!("the simulator runs only protocols of the reference node, not {}", system.name());
+        return Err(HarnessError::new("use --on sim", why).advise("Use --on netns or --on local."));
+    }
+    Ok(system)
+}
+
+/// Returns the workload that is run if none is chosen.
+fn default_workload(system: &SystemSpec) -> &str {
+    let first = match system {
+        SystemSpec::Protocol(entry) => workloads::default_workload(entry.serves).map(|entry| entry.name),
+        SystemSpec::Defined(definition) => {
+            guarantees::of(definition).ok().and_then(|all| Some(all.first()?.0.name))
+        }
+    };
+    first.unwrap_or("register")
+}
+
+/// Returns the consistency model that the system documents for a workload.
+///
+/// # Errors
+/// If it documents none that the workload can check.
+pub fn documented_level<'a>(system: &'a SystemSpec, workload: &WorkloadInfo) -> Result<&'a str, String> {
+    let level = match system {
+        SystemSpec::Protocol(entry) => workload.strongest_level(entry.guarantees),
+        SystemSpec::Defined(definition) => guarantees::of(definition)?
+            .iter()
+            .find(|(it, _)| it.name == workload.name)
+            .map(|(_, level)| *level),
+    };
+    level.ok_or_else(|| match system {
+        SystemSpec::Protocol(entry) => {
+            format!("{} documents no guarantee that this workload checks; use --expect", entry.name)
+        }
+        SystemSpec::Defined(definition) => {
+            let name = &definition.name;
+            format!("[guarantees] of {name} names no consistency model for it; add one, or use --expect")
+        }
+    })
+}
+
+/// Returns whether the system supports all calls of a workload, as far as that is known before the test, and documents a guarantee
+/// that the workload checks.
+pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {
+    let serves_calls = match system {
+        SystemSpec::Protocol(entry) => workload.calls.iter().all(|call| entry.serves.contains(call)),
+        // Definitions document only what their clients can do.
+        SystemSpec::Defined(_) => true,
+    };
+    serves_calls && documented_level(system, workload).is_ok()
+}
+
+/// Returns the number of nodes that is given: by the test, by its hosts or containers, or by the system's definition.
+///
+/// # Errors
+/// If the list of hosts cannot be read, or `--nodes` contradicts the number of containers.
+pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, HarnessError> {
+    let containers = args.on.containers();
+    Ok(match (&args.on, system) {
+        (Target::Ssh(hosts), _) if args.nodes.is_none() => Some(hosts.lines()?.len() as u16),
+        _ if !containers.is_empty() => Some(number_of_containers(containers, args.nodes)?),
+        (_, SystemSpec::Defined(definition)) if !args.swarm => args.nodes.or(Some(definition.nodes)),
+        _ => args.nodes,
+    })
+}
+
+/// Returns the number of containers that `--containers` names, each of which becomes one node. `nodes` is the value of
+/// `--nodes`, if it was given.
+///
+/// # Errors
+/// If `--nodes` is another number.
+pub fn number_of_containers(containers: &[String], nodes: Option<u16>) -> Result<u16, HarnessError> {
+    let count = containers.len() as u16;
+    match nodes.filter(|nodes| *nodes != count) {
+        None => Ok(count),
+        Some(nodes) => {
+            let why = format!("there are {count} containers, and each has one node");
+            Err(invalid_flag("--nodes", nodes, &why))
+        }
+    }
+}
+
+/// Returns the number of spare nodes, which can join the cluster during the run: 0 if no membership changes are
+/// requested, all remaining hosts if hosts are given. `nodes` is the initial number of nodes.
+///
+/// # Errors
+/// If there are too few hosts.
+pub fn spares(args: &TestSpec, nodes: u16) -> Result<u16, HarnessError> {
+    let left = if let Target::Ssh(hosts) = &args.on { hosts.spares(nodes)? } else { SPARES };
+    let given = !args.on.containers().is_empty();
+    Ok(if faults::changes_members(args) && !given { left } else { 0 })
+}
+
+fn invalid_flag(flag: &str, value: impl std::fmt::Display, why: &str) -> HarnessError {
+    HarnessError::new(format!("use {flag} {value}"), why)
+}
+
+/// Refuses `--retry` for a system that would apply a repeated operation twice.
+///
+/// # Errors
+/// If it was given, and the system does not detect retries.
+pub fn check_retry(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
+    if !args.retry || system.detects_retries() {
+        return Ok(());
+    }
+    let why = format!("{} does not detect retried operations and would apply them twice", system.name());
+    Err(HarnessError::new("use --retry", why))
+}
+
+/// Refuses a workload with calls that the cluster does not support.
+///
+/// # Errors
+/// If there is such a call.
+pub fn check_calls(
+    workload: &Workload,
+    system: &SystemSpec,
+    abilities: &Abilities,
+) -> Result<(), HarnessError> {
+    match workload.calls.iter().find(|call| !abilities.calls.contains(call)) {
+        Some(call) => {
+            let why = format!("it does not support {call}, which the workload {} needs", workload.name);
+            Err(HarnessError::new(format!("test {}", system.name()), why))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Refuses a cluster without nodes or with more than 99.
+///
+/// # Errors
+/// If the number is out of range.
+pub fn check_nodes(nodes: u16) -> Result<(), HarnessError> {
+    if (1..=99).contains(&nodes) {
+        Ok(())
+    } else {
+        Err(invalid_flag("--nodes", nodes, "a cluster has 1 to 99 nodes"))
+    }
+}
+
+/// Refuses a cluster without nodes or with more than 99, a negative or infinite rate, a timeout of zero, and other numbers
+/// that are out of range.
+///
+/// # Errors
+/// If one of them is out of range.
+pub fn check_numbers(args: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
+    check_nodes(nodes)?;
+    if !(args.rate >= 0.0 && args.rate.is_finite()) {
+        return Err(invalid_flag(
+            "--rate",
+            args.rate,
+            "use a number of operations per second, or 0 for no limit",
+        ));
+    }
+    if args.timeout().is_zero() {
+        return Err(invalid_flag("--timeout", "0s", "the timeout must be longer than 0s"));
+    }
+    let snapshot_every = if let Target::Sim(options) = args.on { options.snapshot_every } else { None };
+    let (least, most) = args.txn_length.map(|TxnLength(least, most)| (least, most)).unzip();
+    for (flag, value, range) in [
+        ("--keys", args.keys.map(u64::from), 1..=10_000),
+        ("--ops-per-key", args.ops_per_key.map(u64::from), 1..=u64::from(u32::MAX)),
+        ("--txn-length", least.map(u64::from), 1..=most.map_or(0, u64::from)),
+        ("--txn-length", most.map(u64::from), 1..=100),
+        ("--snapshot-every", snapshot_every, 1..=u64::MAX),
+    ] {
+        if let Some(value) = value.filter(|value| !range.contains(value)) {
+            return Err(invalid_flag(flag, value, &format!("use {} to {}", range.start(), range.end())));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of clients that the value of `--concurrency` stands for: `10`, or `2n` for twice the number of
+/// nodes.
+///
+/// # Errors
+/// If it is no number of clients.
+pub fn concurrency(text: &str, nodes: u16) -> Result<u32, HarnessError> {
+    let (digits, times) = match text.strip_suffix('n') {
+        Some("") => ("1", u32::from(nodes)),
+        Some(digits) => (digits, u32::from(nodes)),
+        None => (text, 1),
+    };
+    let count = digits.parse().ok().and_then(|count: u32| count.checked_mul(times));
+    count.filter(|count| (1..=10_000).contains(count)).ok_or_else(|| {
+        invalid_flag(
+            "--concurrency",
+            text,
+            "use 1 to 10000 clients, or a multiple of the number of nodes such as 2n",
+        )
+    })
+}
+
+/// Finds a known bug of a system by its name.
+///
+/// # Errors
+/// If there is no such bug, or only in other systems.
+pub fn bug(name: &str, system: &str) -> Result<Bug, HarnessError> {
+    let refused = |why: String| {
+        let advice = "`tribunal list bugs` describes them.";
+        HarnessError::new(format!("use --bug {name}"), why).advise(advice)
+    };
+    let of_system = || Bug::ALL.iter().filter(|bug| bug.protocols().contains(&system)).map(|bug| bug.name());
+    let bug: Bug = name.parse().map_err(|_| {
+        let known: Vec<&str> = of_system().collect();
+        let hint = suggest::hint(name, of_system());
+        refused(format!("there is no such bug{hint}; bugs of {system}: {}", known.join(", ")))
+    })?;
+    if !bug.protocols().contains(&system) {
+        return Err(refused(format!("it is a bug of {}, not of {system}", bug.protocols().join(", "))));
+    }
+    Ok(bug)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrency_is_a_number_or_a_multiple() {
+        assert_eq!(concurrency("10", 5).unwrap(), 10);
+        assert_eq!(concurrency("2n", 5).unwrap(), 10);
+        assert_eq!(concurrency("n", 5).unwrap(), 5);
+        for text in ["0", "0n", "-1", "2m", "", "99999999999", "9999n"] {
+            assert!(concurrency(text, 5).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! `--swarm`: the seed also draws what the command line leaves open about clients and operations.
+//!
+//! A bug may need many clients or a single one, long transactions or one contended key. No setting is best for all of them,
+//! so each seed has its own.
+
+use super::{DEFAULT_TIMEOUT, Target, TestSpec, TxnLength, setup};
+use history::Rng;
+use std::time::Duration;
+use systems::SystemSpec;
+use workloads::WorkloadInfo;
+
+/// The values to draw from. The usual ones occur more often, since most bugs need no others.
+const CONCURRENCY: [&str; 6] = ["2n", "2n", "2n", "n", "4n", "3"];
+const TIMEOUTS_MS: [u64; 5] = [1_000, 1_000, 1_000, 300, 3_000];
+const KEYS: [Option<u32>; 6] = [None, None, None, Some(1), Some(3), Some(20)];
+const LENGTHS: [Option<TxnLength>; 5] =
+    [None, None, Some(TxnLength(1, 1)), Some(TxnLength(2, 4)), Some(TxnLength(4, 8))];
+const LEASES_MS: [Option<u64>; 5] = [None, None, Some(100), Some(1_500), Some(0)];
+const SNAPSHOTS: [Option<u64>; 4] = [None, None, Some(150), Some(10)];
+
+/// With `--swarm`, chooses random values for the options of clients and operations that were not given.
+/// `seed` determines them. They become part of the command that repeats the run.
+pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    if !args.swarm || args.operations.is_some() {
+        return args;
+    }
+    let mut rng = Rng::new(seed).split("swarm options");
+    let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
+    let documented: Vec<&str> =
+        workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name).collect();
+    // Every value is drawn in any case, so that a given option does not change the others.
+    // The workloads take turns, so that a few consecutive seeds use all of them.
+    let workload = documented.get((seed % documented.len().max(1) as u64) as usize).copied();
+    let concurrency = rng.pick(&CONCURRENCY).copied().unwrap_or("2n");
+    let timeout = Duration::from_millis(rng.pick(&TIMEOUTS_MS).copied().unwrap_or(1_000));
+    // On a busy machine, a sound system would miss a shorter one.
+    let timeout = if args.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
+    let (keys, length) = (rng.pick(&KEYS).copied().flatten(), rng.pick(&LENGTHS).copied().flatten());
+    let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
+    let retry = rng.coin(0.3) && system.detects_retries();
+    let snapshots = rng.pick(&SNAPSHOTS).copied().flatten();
+    // Only there it is always permitted, and repeats exactly.
+    let delay_threads = rng.coin(0.5) && args.on.is_vm();
+
+    let workload = workload.filter(|_| args.expect.is_none()).map(str::to_owned);
+    let mut drawn = TestSpec {
+        workload: args.workload.clone().or(workload),
+        concurrency: args.concurrency.clone().or_else(|| Some(concurrency.to_owned())),
+        timeout: args.timeout.or(Some(timeout)),
+        retry: args.retry || retry,
+        delay_threads: args.delay_threads || delay_threads,
+        ..args
+    };
+    if let Target::Sim(options) = &mut drawn.on {
+        options.snapshot_every = options.snapshot_every.or(snapshots);
+    }
+    // Each workload accepts only some of these.
+    let is_accepted = |args: &TestSpec| setup::workload(args, system, Rng::new(0)).is_ok();
+    for candidate in [
+        TestSpec { keys: drawn.keys.or(keys), ..drawn.clone() },
+        TestSpec { txn_length: drawn.txn_length.or(length), ..drawn.clone() },
+        TestSpec { lease: drawn.lease.or(lease), ..drawn.clone() },
+    ] {
+        if is_accepted(&candidate) {
+            let TestSpec { keys, txn_length, lease, .. } = candidate;
+            drawn = TestSpec {
+                keys: drawn.keys.or(keys),
+                txn_length: drawn.txn_length.or(txn_length),
+                lease: drawn.lease.or(lease),
+                ..drawn
+            };
+        }
+    }
+    drawn
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::spec_of_words;
+    use std::collections::BTreeSet;
+
+    fn drawn(options: &[&str], seed: u64) -> TestSpec {
+        let target: &[&str] = if options.contains(&"--on") { &[] } else { &["--on", "sim"] };
+        let args = spec_of_words(&[&["raft"], target, options].concat());
+        let system = setup::system(&args).unwrap();
+        draw(args, &system, seed)
+    }
+
+    #[test]
+    fn seeds_differ_in_everything_that_was_left_open() {
+        let all: Vec<TestSpec> = (0..200).map(|seed| drawn(&["--swarm"], seed)).collect();
+        let different = |value: fn(&TestSpec) -> String| all.iter().map(value).collect::<BTreeSet<_>>().len();
+        assert!(different(|args| format!("{:?}", args.workload)) > 10);
+        assert_eq!(different(|args| args.concurrency().to_owned()), 4);
+        assert_eq!(different(|args| format!("{:?}", args.timeout)), 3);
+        assert_eq!(different(|args| format!("{:?}", args.keys)), 4);
+        assert!(different(|args| format!("{:?}", args.txn_length)) >= 3);
+        assert_eq!(different(|args| args.retry.to_string()), 2);
+        assert_eq!(different(|args| format!("{:?}", args.on)), 3);
+        assert_eq!(different(|args| args.delay_threads.to_string()), 1, "not in the simulator");
+        assert_eq!(drawn(&["--swarm"], 7), drawn(&["--swarm"], 7));
+        let delays: BTreeSet<bool> =
+            (0..20).map(|seed| drawn(&["--swarm", "--on", "vm"], seed).delay_threads).collect();
+        assert_eq!(delays.len(), 2);
+        assert!((0..50).all(|seed| drawn(&["--swarm", "--on", "local"], seed).timeout() >= DEFAULT_TIMEOUT));
+    }
+
+    #[test]
+    fn given_options_are_kept_and_nothing_is_drawn_without_swarm() {
+        // Also those that equal their defaults.
+        for (clients, timeout) in [("7", "2s"), ("2n", "1s")] {
+            let given = ["--swarm", "--workload", "append", "--keys", "5", "--concurrency", clients];
+            for seed in 0..50 {
+                let args = drawn(&[&given[..], &["--timeout", timeout]].concat(), seed);
+                assert_eq!((args.workload.as_deref(), args.keys), (Some("append"), Some(5)));
+                assert_eq!(
+                    (args.concurrency(), format!("{:?}", args.timeout())),
+                    (clients, timeout.to_owned())
+                );
+            }
+        }
+        assert_eq!(drawn(&[], 3), drawn(&[], 4));
+    }
+}

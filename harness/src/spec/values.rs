@@ -1,0 +1,56 @@
+//! The values of options that consist of two numbers.
+
+use serde::{Deserialize, Serialize};
+use std::fmt::{self, Display, Formatter};
+use std::str::FromStr;
+use std::time::Duration;
+
+/// The minimum and maximum number of operations in a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TxnLength(pub u32, pub u32);
+
+impl Display for TxnLength {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.0, self.1)
+    }
+}
+
+/// The moment at which a run continues with another seed, and this seed. Written as `12300ms:5`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Branch {
+    /// The time of the test.
+    pub at: Duration,
+    /// The seed of everything that is chosen later.
+    pub seed: u64,
+}
+
+impl FromStr for Branch {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Branch, String> {
+        let (at, seed) = text.split_once(':').ok_or("expected TIME:SEED, such as 12.3s:5")?;
+        let seed = seed.parse().map_err(|error| format!("the seed {seed:?}: {error}"))?;
+        Ok(Branch { at: nemesis::duration(at)?, seed })
+    }
+}
+
+impl Display for Branch {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}ns:{}", self.at.as_nanos(), self.seed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_branch_is_written_as_it_is_read() {
+        let branch: Branch = "12.3s:5".parse().unwrap();
+        assert_eq!(branch, Branch { at: Duration::from_millis(12_300), seed: 5 });
+        assert_eq!(branch.to_string().parse(), Ok(branch));
+        for wrong in ["12s", "x:5", "12s:x"] {
+            assert!(wrong.parse::<Branch>().is_err(), "{wrong}");
+        }
+    }
+}

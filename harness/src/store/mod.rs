@@ -1,0 +1,10 @@
+//! The files of runs.
+
+pub mod clocks;
+pub mod history_file;
+pub mod node_logs;
+pub mod observations;
+pub mod portable;
+pub mod run_directory;
+pub mod runs;
+pub mod seal;

@@ -1,0 +1,225 @@
+//! `bug.tribunal`: a run as one file, for a bug report.
+
+use super::run_directory::{DEFINITION_FILE, RunDirectory};
+use crate::spec::faults::NEMESIS_FILE;
+use crate::spec::{Target, operations};
+use cluster::HarnessError;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Component, Path};
+use tempfile::TempDir;
+
+/// The name of the file in a run directory.
+pub const FILE: &str = "bug.tribunal";
+
+/// The files of a run that a portable file contains, apart from the definition.
+const FILES: [&str; 6] =
+    ["test.json", "plan.json", operations::FILE, NEMESIS_FILE, "history.jsonl", "verdict.json"];
+
+/// The options that name a program or file of this machine, and are not part of a portable file: another machine uses its own.
+const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
+
+/// The size of the largest file beside a definition that is packed, in bytes.
+const MAX_SCRIPT: u64 = 1 << 20;
+
+/// The contents of a portable file.
+#[derive(Serialize, Deserialize)]
+pub struct Portable {
+    /// The version of this format.
+    #[serde(rename = "tribunal_run")]
+    version: u32,
+    /// The contents of the run's files by name.
+    files: BTreeMap<String, String>,
+    /// The contents of the text files that the definition names, by their path below its directory.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    scripts: BTreeMap<String, String>,
+}
+
+impl Portable {
+    /// Collects the files of a run, whose system has this name or path.
+    ///
+    /// # Errors
+    /// If a file cannot be read.
+    pub fn of(run: &RunDirectory, system: &str) -> Result<Portable, HarnessError> {
+        let mut files = BTreeMap::new();
+        for name in FILES.into_iter().chain(is_path(system).then_some(DEFINITION_FILE)) {
+            let path = run.path.join(name);
+            if path.exists() {
+                let text = fs::read_to_string(&path)
+                    .map_err(|error| HarnessError::new(format!("read {}", path.display()), error))?;
+                files.insert(name.to_owned(), text);
+            }
+        }
+        if let Some(text) = files.get_mut("test.json") {
+            *text = without_own_programs(text)?;
+        }
+        let definition = Path::new(system).canonicalize().ok();
+        let named = files.get(DEFINITION_FILE).zip(definition.as_deref().and_then(Path::parent));
+        let scripts = named.map(|(text, home)| scripts(text, home)).unwrap_or_default();
+        Ok(Portable { version: 1, files, scripts })
+    }
+
+    /// Collects the files of a run like [`Portable::of`], and writes them as one into its directory.
+    ///
+    /// # Errors
+    /// If a file cannot be read or written.
+    pub fn write(run: &RunDirectory, system: &str) -> Result<Portable, HarnessError> {
+        let packed = Portable::of(run, system)?;
+        run.write_json(FILE, &packed).map(|()| packed)
+    }
+
+    /// Reads a portable file; `None` if it is something else.
+    ///
+    /// # Errors
+    /// If it cannot be read, or has another version.
+    pub fn read(path: &Path) -> Result<Option<Portable>, HarnessError> {
+        let failed = |why: String| HarnessError::new(format!("unpack {}", path.display()), why);
+        let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
+        match serde_json::from_slice::<Portable>(&bytes).ok() {
+            Some(Portable { version, .. }) if version != 1 => {
+                Err(failed(format!("its format has version {version}; this version of Tribunal reads 1")))
+            }
+            portable => Ok(portable),
+        }
+    }
+
+    /// Returns whether both have the same arguments and the same definition.
+    pub fn runs_the_same_as(&self, other: &Portable) -> bool {
+        let is_same = |name: &&str| self.files.get(*name) == other.files.get(*name);
+        ["test.json", DEFINITION_FILE].iter().all(is_same)
+    }
+
+    /// Returns the names of the user's own files in it: the definition, and the files that this names.
+    pub fn files_of_user(&self) -> Vec<&str> {
+        let definition = self.files.contains_key(DEFINITION_FILE).then_some("the definition");
+        definition.into_iter().chain(self.scripts.keys().map(String::as_str)).collect()
+    }
+
+    /// Writes the files into a new temporary directory.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn unpack(&self) -> io::Result<TempDir> {
+        let directory = TempDir::new()?;
+        // Other names could lead out of the directory.
+        for (name, text) in self.files.iter().filter(|(name, _)| is_file_of_run(name)) {
+            fs::write(directory.path().join(name), text)?;
+        }
+        write_scripts(&self.scripts, directory.path())?;
+        Ok(directory)
+    }
+}
+
+/// Returns the files that a definition names if it is the copy in a recorded run; otherwise none. `text` is its text.
+pub fn scripts_of_copy(definition: &Path, text: &str) -> BTreeMap<String, String> {
+    let is_copy = definition.ends_with(DEFINITION_FILE) && definition.with_file_name("test.json").is_file();
+    let home = definition.with_file_name(".").canonicalize().ok().filter(|_| is_copy);
+    home.map(|home| scripts(text, &home)).unwrap_or_default()
+}
+
+/// Writes the files that a definition names into a directory.
+///
+/// # Errors
+/// If they cannot be written.
+pub fn write_scripts(scripts: &BTreeMap<String, String>, directory: &Path) -> io::Result<()> {
+    for (name, text) in scripts.iter().filter(|(name, _)| can_be_script(name)) {
+        let path = directory.join(name);
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(&path, text)?;
+        if text.starts_with("#!") {
+            fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns why no other machine could repeat a run on this target; `None` if one could.
+pub fn obstacle(on: &Target) -> Option<&'static str> {
+    let has_own_nodes = matches!(on, Target::Ssh(_)) || !on.containers().is_empty();
+    has_own_nodes.then_some("the run uses your own hosts or containers")
+}
+
+/// Returns whether the name of a system can only be the path of a definition, because no system of Tribunal has it.
+pub fn is_path(system: &str) -> bool {
+    let name = history::typed::name(system);
+    systems::names().all(|known| known != name)
+}
+
+fn is_file_of_run(name: &str) -> bool {
+    FILES.contains(&name) || name == DEFINITION_FILE
+}
+
+/// Returns whether a path stays below its directory, and is not that of a file of the run.
+fn can_be_script(name: &str) -> bool {
+    let is_below = Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
+    is_below && !name.is_empty() && !is_file_of_run(name)
+}
+
+/// Returns the text files below the directory `home` that the text of a definition names. Links and files that not every user
+/// may read, such as keys, are left out.
+fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
+    let lines = definition.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words = lines.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"._-+/".contains(c)));
+    // `./kv.py`, and the end of `{{ home }}/kv.py`.
+    let names = words.map(|word| word.trim_start_matches("./").trim_start_matches('/'));
+    let read = |name: &str| {
+        let path = home.join(name);
+        let file = fs::metadata(&path).ok().filter(|_| path.canonicalize().is_ok_and(|real| real == path))?;
+        let is_public = file.permissions().mode() & 0o004 != 0;
+        (file.is_file() && is_public && file.len() <= MAX_SCRIPT).then(|| fs::read_to_string(&path).ok())?
+    };
+    names.filter(|name| can_be_script(name)).filter_map(|name| Some((name.to_owned(), read(name)?))).collect()
+}
+
+/// Removes the programs and files of this machine from the arguments in the text of a `test.json`.
+fn without_own_programs(text: &str) -> Result<String, HarnessError> {
+    let failed = |error| HarnessError::new("write the configuration of the run", error);
+    let mut test: Value = serde_json::from_str(text).map_err(failed)?;
+    for option in OWN_PROGRAMS {
+        if let Some(words) = test["again"].as_array_mut()
+            && let Some(at) = words.iter().position(|word| word == option)
+        {
+            words.drain(at..(at + 2).min(words.len()));
+        }
+    }
+    serde_json::to_string_pretty(&test).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_programs_of_this_machine_are_removed_from_the_arguments() {
+        let text = r#"{"seed": 7, "again": ["test", "raft", "--kernel", "/boot/vmlinuz", "--nodes", "3",
+                       "--docker-command", "podman", "--static-binary", "/opt/tribunal"]}"#;
+        let expected = r#"{"seed": 7, "again": ["test", "raft", "--nodes", "3"]}"#;
+        let value = |text: &str| serde_json::from_str::<Value>(text).unwrap();
+        assert_eq!(value(&without_own_programs(text).unwrap()), value(expected));
+        assert_eq!(value(&without_own_programs(expected).unwrap()), value(expected));
+    }
+
+    #[test]
+    fn only_public_text_files_below_the_definition_are_packed() {
+        let place = TempDir::new().unwrap();
+        let home = place.path().canonicalize().unwrap().join("project");
+        fs::create_dir_all(home.join("bin")).unwrap();
+        for name in ["kv.py", "bin/client", "run.sh", "key.pem", "notes.md", "../outside.py"] {
+            fs::write(home.join(name), "text").unwrap();
+            let mode = if name == "key.pem" { 0o600 } else { 0o644 };
+            fs::set_permissions(home.join(name), Permissions::from_mode(mode)).unwrap();
+        }
+        fs::write(home.join("server"), b"\x7fELF\xff").unwrap();
+        std::os::unix::fs::symlink("../outside.py", home.join("link.py")).unwrap();
+        let definition = "# See notes.md\nstart = ['kv.py', '{{ home }}/bin/client', './run.sh', '--key=key.pem', \
+                          'server', '../outside.py', 'link.py']";
+        assert_eq!(scripts(definition, &home).keys().collect::<Vec<_>>(), ["bin/client", "kv.py", "run.sh"]);
+        for name in ["../x", "/etc/x", "a/../../x", "test.json", "./test.json", ""] {
+            assert!(!can_be_script(name), "{name}");
+        }
+    }
+}

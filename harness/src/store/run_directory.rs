@@ -1,0 +1,315 @@
+//! The run directory, which holds the files of a run.
+
+use crate::spec::TxnLength;
+use crate::spec::faults::PLAN_FILE;
+use cluster::HarnessError;
+use nemesis::Plan;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+/// The name of the file in the run directory with the definition of the system under test. Built-in protocols have none.
+pub const DEFINITION_FILE: &str = "system.toml";
+
+/// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TestFile {
+    /// The version of Tribunal.
+    pub version: String,
+    /// The command line, without its password.
+    pub argv: Vec<String>,
+    /// The arguments after `tribunal` that repeat the run.
+    #[serde(default)]
+    #[serde(rename = "again")]
+    pub reproduce: Vec<String>,
+    /// The start time in the local time zone, such as `20260314T092653.589`.
+    pub started: String,
+    /// The name of the system under test.
+    pub system: String,
+    /// Where the cluster ran, as in `--on`, such as `netns`.
+    pub target: String,
+    /// The name of the workload.
+    pub workload: String,
+    /// The consistency model that the run is checked against; `None` for the strongest that the workload can check.
+    #[serde(default)]
+    pub expect: Option<String>,
+    /// The number of keys in use at a time, if given.
+    #[serde(default)]
+    pub keys: Option<u32>,
+    /// The distribution of operations over keys, if given.
+    #[serde(default)]
+    pub key_dist: Option<String>,
+    /// The number of operations per key, if given.
+    #[serde(default)]
+    pub ops_per_key: Option<u32>,
+    /// The minimum and maximum number of operations in a transaction, if given.
+    #[serde(default)]
+    pub txn_length: Option<TxnLength>,
+    /// The lease of locks in milliseconds, if given.
+    #[serde(default)]
+    pub lease_ms: Option<u64>,
+    /// Whether clients retried unanswered operations.
+    #[serde(default)]
+    pub retry: bool,
+    /// The kinds of faults to inject.
+    pub nemesis: Vec<history::FaultKind>,
+    /// The faults to inject with all their settings, as `--nemesis` accepts them.
+    #[serde(default)]
+    pub nemesis_list: String,
+    /// The `--nemesis-file`, if given.
+    #[serde(default)]
+    pub nemesis_file: Option<PathBuf>,
+    /// The `--plan`, if given.
+    #[serde(default)]
+    pub plan_file: Option<PathBuf>,
+    /// Whether the seed chose the faults (`--swarm`).
+    #[serde(default)]
+    pub swarm: bool,
+    /// Requested faults that the target cannot inject, with the reason.
+    #[serde(default)]
+    pub missing: BTreeMap<history::FaultKind, String>,
+    /// Default faults that were not planned, with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<history::FaultKind, String>,
+    /// Whether only the seed chose the kinds of faults, so that one without effect does not make the verdict unknown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub nemesis_optional: bool,
+    /// Whether the main phase is extended if a fault has not taken effect by its end.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub extensible: bool,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// The number of clients.
+    pub concurrency: u32,
+    /// Operations per second of all clients together; 0 for no limit.
+    pub rate: f64,
+    /// The duration of the main phase, in milliseconds.
+    pub time_limit_ms: u64,
+    /// The average duration of a fault, and the average time from the beginning of one fault to that of the next, in
+    /// milliseconds.
+    pub nemesis_interval_ms: u64,
+    /// The time after which a client gives up on an operation, in milliseconds.
+    pub timeout_ms: u64,
+    /// The random seed.
+    pub seed: u64,
+    /// The known bug that was enabled, if any.
+    #[serde(rename = "flaw")]
+    pub bug: Option<String>,
+    /// Whether only clients' observations were checked, not the protocol's invariants.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub black_box: bool,
+    /// Whether faults were repaired before the final reads.
+    pub healing: bool,
+    /// The machine on which the run took place.
+    pub host: Host,
+    /// The virtual machine in which the run took place, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vm: Option<vm::Identity>,
+    /// Shows that the run was recorded in its directory, and not copied there; `None` in runs of older versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal: Option<String>,
+}
+
+impl TestFile {
+    /// Describes the run in a few words: system, bug, target and workload.
+    pub fn title(&self) -> String {
+        let bug = self.bug.as_ref().map(|bug| format!(" with the bug {bug}")).unwrap_or_default();
+        format!("{}{bug} on {}, workload {}", self.system, self.target, self.workload)
+    }
+
+    /// Returns the workload and the consistency model that the run is checked against, such as `register: linearizable`.
+    pub fn level(&self) -> String {
+        format!("{}: {}", self.workload, self.expect.as_deref().unwrap_or_default())
+    }
+}
+
+/// The machine on which a run took place.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Host {
+    /// The host name.
+    pub name: String,
+    /// The kernel release.
+    pub kernel: String,
+    /// The number of processors.
+    pub cpus: usize,
+}
+
+/// The directory of one run, which holds its history and its results.
+#[derive(Debug, Clone)]
+pub struct RunDirectory {
+    /// The path of the run directory.
+    pub path: PathBuf,
+}
+
+/// The directories that were created for a run, the innermost first. Those that are empty when this is dropped are
+/// removed, because the run never began. Until then the run directory is locked, which shows that its test is in progress.
+#[derive(Debug)]
+pub struct NewDirectories {
+    paths: Vec<PathBuf>,
+    lock: Option<File>,
+}
+
+impl Drop for NewDirectories {
+    fn drop(&mut self) {
+        for directory in &self.paths {
+            // Only an empty directory can be removed this way.
+            let _in_use = fs::remove_dir(directory);
+        }
+    }
+}
+
+impl RunDirectory {
+    /// Creates a run directory at `root/<name>/<started>`, such as `store/raft-register/20260314T092653.589`. If it exists
+    /// already, `-2` or a higher number is appended. Also returns all directories that were created for it.
+    ///
+    /// # Errors
+    /// If it cannot be created.
+    pub fn create(
+        root: &Path,
+        name: &str,
+        started: &str,
+    ) -> Result<(RunDirectory, NewDirectories), HarnessError> {
+        let failed = |error: io::Error| {
+            HarnessError::new(format!("create a run directory in {}", root.display()), error)
+                .advise("Choose a writable directory with --store DIR.")
+        };
+        let group = root.join(name);
+        let missing = group.ancestors().take_while(|directory| !directory.exists());
+        let mut created = NewDirectories { paths: missing.map(Path::to_owned).collect(), lock: None };
+        fs::create_dir_all(&group).map_err(failed)?;
+        let path = create_numbered(&group, started).map_err(failed)?;
+        created.paths.insert(0, path.clone());
+        // Not every file system has locks.
+        created.lock = File::open(&path).ok().filter(|directory| directory.lock_shared().is_ok());
+        Ok((RunDirectory { path }, created))
+    }
+
+    /// Makes this run the latest one: the links `latest` in the two directories above it will point to it.
+    ///
+    /// # Errors
+    /// If a link cannot be created, for example because a file has its name.
+    pub fn link_latest(&self) -> Result<(), HarnessError> {
+        let place = PathBuf::from(self.path.file_name().unwrap_or_default());
+        let runs = self.path.parent().unwrap_or(&self.path);
+        let above = runs.parent().unwrap_or(runs);
+        let name = Path::new(runs.file_name().unwrap_or_default());
+        for (at, to) in [(runs.join("latest"), place.clone()), (above.join("latest"), name.join(&place))] {
+            link(&at, &to).map_err(|error| {
+                let doing = format!("point {} to this run", at.display());
+                HarnessError::new(doing, error).advise(format!("This run is in {}.", self.path.display()))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Creates the files of a run that begins: writes `test.json` and `plan.json`, and returns the empty
+    /// `history.jsonl`.
+    ///
+    /// # Errors
+    /// If one of them cannot be written.
+    pub fn create_files(&self, test: &TestFile, plan: &Plan) -> Result<File, HarnessError> {
+        self.write_json("test.json", test)?;
+        self.write_json(PLAN_FILE, plan)?;
+        let path = self.history_path();
+        File::create(&path).map_err(|error| HarnessError::new(format!("create {}", path.display()), error))
+    }
+
+    /// Writes `value` as JSON to the file `name` of this run, atomically.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write_json(&self, name: &str, value: &impl Serialize) -> Result<(), HarnessError> {
+        let mut bytes = serde_json::to_vec_pretty(value)
+            .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))?;
+        bytes.push(b'\n');
+        self.write(name, &bytes)
+    }
+
+    /// Writes `bytes` to the file `name` of this run, atomically.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), HarnessError> {
+        let (path, temporary) = (self.path.join(name), self.path.join(format!(".{name}.new")));
+        // In a downloaded run it may be a link to another file.
+        let _missing = fs::remove_file(&temporary);
+        fs::write(&temporary, bytes)
+            .and_then(|()| fs::rename(&temporary, &path))
+            .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
+    }
+
+    /// Returns whether the test of this run has certainly ended before its first event.
+    pub fn has_ended_without_events(&self) -> bool {
+        let is_empty = fs::metadata(self.history_path()).is_ok_and(|history| history.len() == 0);
+        is_empty && File::open(&self.path).is_ok_and(|directory| directory.try_lock().is_ok())
+    }
+
+    /// Returns the path of the run's history, `history.jsonl`.
+    pub fn history_path(&self) -> PathBuf {
+        self.path.join("history.jsonl")
+    }
+
+    /// Reads the configuration of the run from `test.json`; `None` if there is no such file.
+    ///
+    /// # Errors
+    /// If the file cannot be read or parsed.
+    pub fn read_test_file(&self) -> Result<Option<TestFile>, HarnessError> {
+        let path = self.path.join("test.json");
+        let doing = || format!("read {}", path.display());
+        match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(HarnessError::new(doing(), error)),
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map(Some).map_err(|error| HarnessError::new(doing(), error))
+            }
+        }
+    }
+}
+
+/// Creates the directory `name` in `parent`. If it exists already, because two runs can start in the same millisecond, `-2` or
+/// a higher number is appended.
+///
+/// # Errors
+/// If it cannot be created.
+pub fn create_numbered(parent: &Path, name: &str) -> io::Result<PathBuf> {
+    let mut path = parent.join(name);
+    let mut number = 2;
+    while let Err(error) = fs::create_dir(&path) {
+        if error.kind() != io::ErrorKind::AlreadyExists {
+            return Err(error);
+        }
+        path = parent.join(format!("{name}-{number}"));
+        number += 1;
+    }
+    Ok(path)
+}
+
+/// Creates or replaces the link `at` to `to`. A file that is not a link belongs to the user and stays.
+fn link(at: &Path, to: &Path) -> io::Result<()> {
+    if at.is_symlink() {
+        fs::remove_file(at)?;
+    }
+    match symlink(to, at) {
+        // Another run created the link at the same moment.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && at.is_symlink() => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            Err(io::Error::other("it is not a link but a file or directory; move it away"))
+        }
+        made => made,
+    }
+}
+
+impl Host {
+    /// Describes the machine on which this program runs.
+    pub fn here() -> Host {
+        let read = |path| fs::read_to_string(path).map(|text| text.trim().to_owned()).unwrap_or_default();
+        Host {
+            name: read("/proc/sys/kernel/hostname"),
+            kernel: read("/proc/sys/kernel/osrelease"),
+            cpus: std::thread::available_parallelism().map_or(1, usize::from),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Finds and deletes the recorded runs of a store.
+
+use super::run_directory::{RunDirectory, TestFile};
+use checkers::Verdict;
+use cluster::HarnessError;
+use serde::Deserialize;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+/// A run without a verdict may still be going on until this long after its last event.
+const UNFINISHED: Duration = Duration::from_secs(24 * 3600);
+
+/// A recorded run, as `tribunal runs` and `tribunal serve` list it.
+pub struct ListedRun {
+    /// The directory that the run belongs to: that of all runs (see `--store`), or that of a sweep.
+    pub store: PathBuf,
+    /// The run directory.
+    pub run_directory: RunDirectory,
+    /// The configuration of the run.
+    pub test: TestFile,
+    /// The verdict of the run; `None` if the run has not ended, or was killed.
+    pub verdict: Option<Verdict>,
+    /// The time since the last event of the run.
+    pub age: Duration,
+    /// The size of all files of the run, in bytes.
+    pub bytes: u64,
+}
+
+/// The part of `verdict.json` that is listed.
+#[derive(Deserialize)]
+struct VerdictOnly {
+    verdict: Verdict,
+}
+
+/// Returns all recorded runs in the directory `store` (see `--store`), the newest first. There are none if it does not exist.
+///
+/// # Errors
+/// If a directory cannot be read.
+pub fn all(store: &Path) -> Result<Vec<ListedRun>, HarnessError> {
+    let mut runs = Vec::new();
+    for group in directories(store)? {
+        runs.extend(directories(&group)?.into_iter().filter_map(|path| read(store, path)));
+    }
+    sort(&mut runs);
+    Ok(runs)
+}
+
+/// Sorts runs by their start, the newest first.
+pub fn sort(runs: &mut [ListedRun]) {
+    runs.sort_by(|a, b| b.test.started.cmp(&a.test.started));
+}
+
+/// Returns the directories in a directory, but not the links to the latest run. There are none if it does not exist, because it
+/// may be deleted at any time.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn directories(path: &Path) -> Result<Vec<PathBuf>, HarnessError> {
+    let entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        entries => entries.map_err(|error| unreadable(path, error))?,
+    };
+    let real = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    Ok(real.map(fs::DirEntry::path).collect())
+}
+
+/// Returns the error for a directory of runs that cannot be read.
+pub fn unreadable(directory: &Path, error: io::Error) -> HarnessError {
+    HarnessError::new(format!("list the runs in {}", directory.display()), error)
+        .advise("Name the directory of the runs with --store DIR.")
+}
+
+/// Reads a run in the directory `store`; `None` if `path` is not a run directory.
+fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
+    let run = RunDirectory { path };
+    let test = run.read_test_file().ok()??;
+    let verdict = fs::read(run.path.join("verdict.json")).ok();
+    let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
+    let changed =
+        fs::metadata(run.history_path()).or_else(|_| fs::metadata(&run.path)).ok()?.modified().ok()?;
+    Some(ListedRun {
+        store: store.to_owned(),
+        test,
+        verdict: verdict.map(|only| only.verdict),
+        age: SystemTime::now().duration_since(changed).unwrap_or_default(),
+        bytes: size(&run.path),
+        run_directory: run,
+    })
+}
+
+/// Returns the size of all files in a directory. Those that disappear meanwhile count nothing.
+fn size(directory: &Path) -> u64 {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let bytes = entries.map(|entry| match entry.metadata() {
+        Ok(data) if data.is_dir() => size(&entry.path()),
+        Ok(data) => data.len(),
+        Err(_) => 0,
+    });
+    bytes.sum()
+}
+
+impl ListedRun {
+    /// Returns the run's verdict as text, or `unfinished` if it has none.
+    pub fn state(&self) -> String {
+        self.verdict.map_or_else(|| "unfinished".to_owned(), |verdict| verdict.to_string())
+    }
+
+    /// Deletes the run directory, and directories above it that are empty then.
+    ///
+    /// # Errors
+    /// If the run may still be in progress (it has no verdict and is less than a day old), or a file cannot be deleted.
+    pub fn delete(&self) -> Result<(), HarnessError> {
+        let doing = || format!("delete {}", self.run_directory.path.display());
+        if self.verdict.is_none() && self.age < UNFINISHED && !self.run_directory.has_ended_without_events() {
+            let why = "it has no verdict yet and may still be running";
+            let advice = "If it was killed, `tribunal check` gives it a verdict.";
+            return Err(HarnessError::new(doing(), why).advise(advice));
+        }
+        let path = &self.run_directory.path;
+        fs::remove_dir_all(path).map_err(|error| HarnessError::new(doing(), error))?;
+        let above = path.ancestors().skip(1).take_while(|directory| directory.starts_with(&self.store));
+        above.for_each(remove_if_empty);
+        Ok(())
+    }
+}
+
+/// Cleans up a directory from which runs were deleted: removes the link `latest` if it points to one of them, and then
+/// the directory if it is empty.
+pub fn remove_if_empty(directory: &Path) {
+    let latest = directory.join("latest");
+    if latest.is_symlink() && !latest.exists() {
+        // The next run creates it again.
+        let _gone = fs::remove_file(latest);
+    }
+    // Only an empty directory can be removed this way.
+    let _in_use = fs::remove_dir(directory);
+}

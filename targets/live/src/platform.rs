@@ -1,0 +1,230 @@
+//! The interfaces of the platforms that nodes run on, and of the hosts of one cluster.
+
+use crate::network::Network;
+use crate::node_control::{LocalControl, NodeControl};
+use crate::process;
+use crate::proxy::Proxy;
+use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports};
+use history::{FaultKind, NodeId, Rng};
+use nix::unistd::Pid;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::process::{Command, ExitStatus};
+use std::sync::Arc;
+use tokio::runtime::Runtime;
+use tokio::sync::mpsc::UnboundedSender;
+
+/// Where nodes run: as processes of this machine, in network namespaces, in containers, or on hosts over SSH.
+pub trait Platform {
+    /// Sets up the hosts of these nodes, and the asynchronous runtime from which all of them can be reached. Proxies use
+    /// `framing` to split streams into messages; link faults use `rng` to choose the messages that they affect.
+    ///
+    /// # Errors
+    /// If the operating system refuses.
+    fn set_up(
+        &self,
+        nodes: &[NodeId],
+        framing: Framing,
+        rng: &Rng,
+    ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError>;
+
+    /// Checks whether faults of this kind can be injected on this platform.
+    ///
+    /// # Errors
+    /// If it does not: why, and what to do about it.
+    fn check_fault(&self, _: FaultKind) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Returns the message why members cannot change if the cluster has no spare node, and what to do about it.
+    fn no_spares_advice(&self) -> &'static str {
+        "the cluster has no spare node that could join"
+    }
+
+    /// Whether links between nodes run through proxies, which is where faults are injected.
+    fn uses_proxies(&self) -> bool {
+        false
+    }
+
+    /// Whether nodes run on this machine, so that faults need this machine's support.
+    fn is_local(&self) -> bool {
+        true
+    }
+}
+
+/// The hosts of a running cluster, one for each node, and the network between them. They start the nodes' processes.
+pub trait Hosts: Send + Sync {
+    /// Returns the addresses, ports and parent process that a node must be configured with.
+    fn placement(&self, node: NodeId) -> Placement;
+
+    /// Returns a node's configuration with the paths on its host, which may differ from those on this machine.
+    fn config_on_host(&self, config: &NodeConfig) -> NodeConfig {
+        config.clone()
+    }
+
+    /// Returns the interface that injects faults into the nodes' processes.
+    fn node_control(self: Arc<Self>) -> Arc<dyn NodeControl> {
+        Arc::new(LocalControl::new(self.has_own_cgroups()))
+    }
+
+    /// If a node runs on another machine, copies its ready file to this one. In that file the node announces its addresses.
+    ///
+    /// # Errors
+    /// If it cannot be copied.
+    fn fetch_ready_file(&self, _: &NodeConfig) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// From now on, sends the id of each node with a host that this program has lost the connection to. That is an
+    /// error of the harness, not of the system under test.
+    fn report_lost_hosts(&self, _: UnboundedSender<NodeId>) {}
+
+    /// Whether this program is connected to the host of a node, as far as is known.
+    fn is_connected(&self, _: NodeId) -> bool {
+        true
+    }
+
+    /// Whether the host of a node is still executing earlier requests, so that a signal may reach the node late.
+    fn is_busy(&self, _: NodeId) -> bool {
+        false
+    }
+
+    /// Reconnects to the host of a node and restores everything there except the node's process. May block.
+    ///
+    /// # Errors
+    /// If it cannot be reached any more.
+    fn reconnect(&self, node: NodeId) -> Result<(), HarnessError> {
+        Err(HarnessError::new(format!("reach the host of {node}"), "the connection was never lost"))
+    }
+
+    /// Adapts `launch`, the command that starts a node, to the node's host. For a container, for example, it becomes the
+    /// argument of `docker run`.
+    ///
+    /// # Errors
+    /// If the operating system does not provide what that needs.
+    fn command_on_host(&self, _: &NodeConfig, launch: NodeCommand) -> io::Result<NodeCommand> {
+        Ok(launch)
+    }
+
+    /// Starts a process on a node's host. The calling thread must do nothing else and live as long as the process,
+    /// which is killed when the thread ends. So no node outlives a controller that was killed.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>>;
+
+    /// Whether [`Hosts::spawn`] makes the node's process a descendant of the calling thread, and not of a container engine or
+    /// another machine.
+    fn starts_children(&self) -> bool {
+        false
+    }
+
+    /// Returns a node's addresses if they are known in advance; `None` if the node has to announce them.
+    fn known_addresses(&self, _: NodeId) -> Option<Addresses> {
+        None
+    }
+
+    /// Sets the address on which a node listens for its peers, so that proxies forward connections there; `None` if the
+    /// node is down.
+    fn set_peer_address(&self, node: NodeId, peers: Option<SocketAddr>);
+
+    /// Opens the endpoint through which clients reach the node that listens at `clients`. Must be called within the
+    /// asynchronous runtime.
+    ///
+    /// # Errors
+    /// If the operating system refuses.
+    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint>;
+
+    /// Returns the network between the nodes.
+    fn network(&self) -> &dyn Network;
+
+    /// Returns a warning for each running node with a connection to another one that link faults do not affect. May block.
+    fn unaffected_connections(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Whether each host has its own control groups, in which only the node runs.
+    fn has_own_cgroups(&self) -> bool {
+        false
+    }
+
+    /// Whether the nodes are external: they ran before the cluster was started and keep running when it is stopped.
+    fn are_external(&self) -> bool {
+        false
+    }
+
+    /// Stops managing an external node, which keeps running.
+    fn detach(&self, _: NodeId) {}
+
+    /// Removes the hosts after all processes on them have ended.
+    ///
+    /// # Errors
+    /// If something is left: what, where, and how to remove it.
+    fn clean_up(&self) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// What a node's host determines of the node's configuration: addresses, ports and the parent process.
+#[derive(Debug, Clone)]
+pub struct Placement {
+    /// The address at which the node reaches each of its peers.
+    pub peers: Vec<(NodeId, SocketAddr)>,
+    /// The address on which the node listens.
+    pub listen: IpAddr,
+    /// The ports on which the node listens.
+    pub ports: Ports,
+    /// The PID of the process that starts the node, as seen in the node's PID namespace; 0 if the node cannot see it. Nodes
+    /// exit when this process does.
+    pub parent: u32,
+}
+
+/// A process of a node that was started by this program, on this machine or another one.
+pub trait ChildProcess {
+    /// Returns the PID of the process, which is also the id of its process group. Killing that group kills the node.
+    fn pid(&self) -> Pid;
+
+    /// Waits until the process has exited. A child of this process is not reaped, so that its PID is not reused yet.
+    ///
+    /// # Errors
+    /// If it cannot be waited for.
+    fn await_exit(&self) -> io::Result<()> {
+        Ok(process::await_exit(self.pid())?)
+    }
+
+    /// Returns the exit status if another machine has reported it; otherwise [`ChildProcess::wait`] returns it.
+    fn reported_exit_status(&self) -> Option<ExitStatus> {
+        None
+    }
+
+    /// Copies the node's log to this machine, if the node runs on another one. While data arrives, this calls `on_progress`
+    /// again and again.
+    ///
+    /// # Errors
+    /// If it cannot be copied.
+    fn fetch_log(&mut self, _: &Path, _on_progress: &dyn Fn()) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Returns why the exit status is unknown, if the connection to the node's host was lost; otherwise `None`.
+    fn connection_loss(&self) -> Option<String> {
+        None
+    }
+
+    /// Waits until the process has exited, reaps it and returns the node's exit status.
+    ///
+    /// # Errors
+    /// If it is not a child of this process.
+    fn wait(&mut self) -> io::Result<ExitStatus>;
+}
+
+/// The address at which clients reach one process of a node.
+#[derive(Debug)]
+pub struct Endpoint {
+    /// The address to connect to.
+    pub address: SocketAddr,
+    /// The proxy at this address, which closes when the node's process ends; `None` if clients connect to the node
+    /// directly.
+    pub proxy: Option<Proxy>,
+}

@@ -1,0 +1,433 @@
+//! Programs outside of packages, such as a Python of pyenv, conda or uv, node of nvm, or a JDK in `/opt`: copies the files of
+//! their installations into a virtual machine.
+
+use crate::image::contents::HOME;
+use crate::image::initramfs::Initramfs;
+use crate::image::packages::Packages;
+use crate::image::programs;
+use crate::image::python::{self, Python};
+use crate::image::shared_directories::is_shared;
+use crate::image::size_limit;
+use cluster::HarnessError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// One of these is beside `bin` in the directory of an installation.
+const LIBRARIES: [&str; 6] = ["lib", "lib64", "libs", "libexec", "jre", "conf"];
+/// Where directories belong to programs. Elsewhere they may have data of this host, such as that of a service or a user.
+const PROGRAMS: [&str; 2] = ["/opt", "/usr"];
+/// Parts of an installation that no program needs while it runs: for compilers, documentation, the modules and sources of a
+/// JDK, and conda's downloads and other environments.
+const UNUSED: [&str; 9] =
+    ["include", "man", "share/doc", "share/info", "share/man", "jmods", "lib/src.zip", "pkgs", "envs"];
+
+/// The installations whose files are in a virtual machine.
+#[derive(Debug)]
+pub struct Installations {
+    /// The directory of the system's definition, in which its commands run.
+    home: Option<PathBuf>,
+    /// The same directory, if the machine has all of its files.
+    project: Option<PathBuf>,
+    /// The directory with recorded runs.
+    store: PathBuf,
+    /// The programs that were added.
+    added: BTreeSet<PathBuf>,
+    /// The directories that were added.
+    directories: BTreeSet<PathBuf>,
+    /// The sizes of these directories in bytes, and of what was counted by [`Installations::count_project`].
+    sizes: BTreeMap<PathBuf, u64>,
+    /// Scripts to write into the machine, with the programs that they start.
+    launchers: BTreeMap<PathBuf, PathBuf>,
+}
+
+impl Installations {
+    /// Creates an empty set. `home` is the directory of the system's definition, if it has one, and `store` that with recorded
+    /// runs. Neither is part of an installation.
+    pub fn new(home: Option<&Path>, store: &Path) -> Installations {
+        Installations {
+            home: home.map(Path::to_owned),
+            project: None,
+            store: store.canonicalize().unwrap_or_default(),
+            added: BTreeSet::new(),
+            directories: BTreeSet::new(),
+            sizes: BTreeMap::new(),
+            launchers: BTreeMap::new(),
+        }
+    }
+
+    /// Counts the files of the definition's directory `home` that the machine has, with this size in bytes. `is_complete` is
+    /// true if it has all of them.
+    pub fn count_project(&mut self, home: &Path, size: u64, is_complete: bool) {
+        self.sizes.insert(home.to_owned(), size);
+        self.project = is_complete.then(|| home.to_owned());
+    }
+
+    /// Returns whether the machine has all files of a directory, because it is in that of the definition.
+    fn is_in_project(&self, directory: &Path) -> bool {
+        self.project.as_ref().is_some_and(|project| directory.starts_with(project))
+    }
+
+    /// Adds a program of the host to the image, with its libraries. If no package installed it, the other files of its
+    /// installation are added, too. Returns the program that runs: another one if `program` is a shim, as those of pyenv.
+    /// Returns `None` if it was added before.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or the installations are too large.
+    pub fn add(
+        &mut self,
+        image: &mut Initramfs,
+        program: &Path,
+        packages: &Packages,
+    ) -> Result<Option<PathBuf>, HarnessError> {
+        if !self.added.insert(program.to_owned()) {
+            return Ok(None);
+        }
+        let directory = self.home.as_deref().unwrap_or(Path::new("/"));
+        let python = Python::query(program, directory);
+        let started = match &python {
+            Some(python) => Some(python.executable.clone()),
+            None => shim_target(program, directory),
+        };
+        let is_other = |started: &PathBuf| started.canonicalize().ok() != program.canonicalize().ok();
+        let started = started.filter(is_other).unwrap_or_else(|| program.to_owned());
+        if started != program {
+            self.launchers.insert(program.to_owned(), started.clone());
+        }
+        // A link would not do: Python finds its virtual environment, and many scripts their files, by the path that was
+        // started.
+        if let Some(path) = programs::path_for_name(program) {
+            self.launchers.insert(path, started.clone());
+        }
+        programs::add(image, &started)?;
+        if let Some(python) = &python {
+            self.add_python(image, python)?;
+        }
+        let real = started.canonicalize().map_err(|error| programs::copy_error(&started, error))?;
+        let directories = installation(&real);
+        if !directories.is_empty() && !packages.own(&real) {
+            for directory in &directories {
+                if !self.is_in_project(directory) {
+                    self.add_directory(image, directory, is_unused)?;
+                }
+            }
+        }
+        Ok(Some(started))
+    }
+
+    /// Adds the files of a directory that a definition names, if it belongs to a program and no package installed it.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or the installations are too large.
+    pub fn add_named(
+        &mut self,
+        image: &mut Initramfs,
+        directory: &Path,
+        packages: &Packages,
+    ) -> Result<(), HarnessError> {
+        let is_added = self.is_in_project(directory) || self.contain(directory);
+        if is_added || !belongs_to_program(directory) || packages.own(directory) {
+            return Ok(());
+        }
+        self.add_directory(image, directory, |_, path| is_unused_anywhere(path))
+    }
+
+    /// Returns whether an installation contains this file, so that its libraries were added.
+    pub fn contain(&self, file: &Path) -> bool {
+        file.ancestors().any(|directory| self.directories.contains(directory))
+    }
+
+    /// Writes the scripts that start programs which the machine would not find under the names that they have on this host.
+    /// They replace shims, so this must come last.
+    pub fn add_launchers(&self, image: &mut Initramfs) {
+        for (path, program) in &self.launchers {
+            let program = image.location(program).display().to_string().replace('\'', r"'\''");
+            image.add_program(path, format!("#!/bin/sh\nexec '{program}' \"$@\"\n"));
+        }
+    }
+
+    fn add_python(&mut self, image: &mut Initramfs, python: &Python) -> Result<(), HarnessError> {
+        for path in python.files.iter().filter(|path| path.is_absolute() && path.exists()) {
+            // The scripts of a virtual environment contain its path.
+            if image.location(path) != *path {
+                image.link_moved_directory();
+            }
+            // The machine has what it needs of the definition's directory. `PYTHONPATH` may name the user's home directory.
+            if self.home.as_ref() != Some(path) && !is_shared(path) {
+                self.add_directory(image, path, is_unused_by_python)?;
+            }
+        }
+        if let Some((directory, name)) = &python.user {
+            let path = Path::new(HOME).join(".local").join(name);
+            if path != *directory {
+                image.add_link(&path, directory);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a directory with all its files, except for those that are unused: `is_unused` gets the path of the directory, and
+    /// that of a file or directory in it. Instead of a directory, it may be a file.
+    fn add_directory(
+        &mut self,
+        image: &mut Initramfs,
+        directory: &Path,
+        is_unused: fn(&Path, &Path) -> bool,
+    ) -> Result<(), HarnessError> {
+        let root = image.add_path(directory).map_err(|error| programs::copy_error(directory, error))?;
+        if root.is_file() {
+            let is_program = programs::is_executable(&root);
+            return if is_program { programs::add_dependencies(image, &[root]) } else { Ok(()) };
+        }
+        if !self.directories.insert(root.clone()) {
+            return Ok(());
+        }
+        let mut tree = Tree::default();
+        let (home, store) = (self.home.as_deref(), &self.store);
+        tree.read(&root, &|path: &Path| is_unused(&root, path) || home == Some(path) || path == store);
+        // Those in the directory of the definition were counted with it.
+        if !self.is_in_project(&root) {
+            self.sizes.insert(root, tree.size);
+            size_limit::check(&self.sizes)?;
+        }
+        for link in &tree.links {
+            // Some lead nowhere.
+            let _ = image.add_path(link);
+        }
+        for file in python::take_bytecode(&mut tree.files) {
+            image.add_bytecode(&file);
+        }
+        let mut binaries = Vec::new();
+        for file in tree.files {
+            // What this user cannot read, the program does not need.
+            let Ok(is_binary) = programs::is_binary(&file) else { continue };
+            image.add_copy(&file, &file);
+            if is_binary {
+                binaries.push(file);
+            }
+        }
+        programs::add_libraries(image, &binaries)
+    }
+}
+
+/// The files and links in a directory and those below it.
+#[derive(Debug, Default)]
+struct Tree {
+    files: Vec<PathBuf>,
+    links: Vec<PathBuf>,
+    /// The size of all files in bytes.
+    size: u64,
+}
+
+impl Tree {
+    /// Adds what is in a directory, except for what is unused, and caches.
+    fn read(&mut self, directory: &Path, is_unused: &dyn Fn(&Path) -> bool) {
+        // What this user cannot read, the program does not need.
+        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+            let path = entry.path();
+            let Ok(kind) = entry.file_type() else { continue };
+            if is_unused(&path) {
+                continue;
+            }
+            if kind.is_symlink() {
+                self.links.push(path);
+            } else if kind.is_file() {
+                self.size += size_limit::in_memory(entry.metadata().map_or(0, |file| file.len()));
+                self.files.push(path);
+            } else if kind.is_dir() && !path.join("CACHEDIR.TAG").exists() {
+                self.read(&path, is_unused);
+            }
+        }
+    }
+}
+
+/// Returns the directories with the files of a program that has an installation of its own: `PREFIX` for `PREFIX/bin/NAME`. Of
+/// `/usr/local`, which programs share, those with the program's name. None if it is in another directory that programs share.
+fn installation(program: &Path) -> Vec<PathBuf> {
+    let prefix = program.parent().filter(|folder| folder.ends_with("bin")).and_then(Path::parent);
+    let (Some(prefix), Some(name)) = (prefix, program.file_name().and_then(OsStr::to_str)) else {
+        return Vec::new();
+    };
+    if prefix == Path::new("/usr/local") {
+        return shared_installation(prefix, name);
+    }
+    let has_libraries = LIBRARIES.iter().any(|library| prefix.join(library).is_dir());
+    if has_libraries && !is_shared(prefix) { vec![prefix.to_owned()] } else { Vec::new() }
+}
+
+/// Returns the files and directories of the program `name` in a directory that several programs share: `lib/NAME*` and
+/// `share/NAME*`.
+fn shared_installation(prefix: &Path, name: &str) -> Vec<PathBuf> {
+    // Python reports its own files.
+    if name.starts_with("python") {
+        return Vec::new();
+    }
+    let folders = ["lib", "share"].map(|folder| fs::read_dir(prefix.join(folder)));
+    let entries = folders.into_iter().flatten().flatten().flatten().map(|entry| entry.path());
+    let is_own = |path: &PathBuf| {
+        let file = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
+        file.starts_with(name) || name == "node" && file == "node_modules"
+    };
+    entries.filter(is_own).collect()
+}
+
+/// Returns whether a directory has files of one program only, as far as its path shows.
+fn belongs_to_program(directory: &Path) -> bool {
+    PROGRAMS.iter().any(|place| directory.starts_with(place)) && !is_shared(directory)
+}
+
+/// Returns whether no program of the installation `prefix` needs this file or directory while it runs. Python's modules count
+/// as unused, because the interpreter reports which of them it loads.
+fn is_unused(prefix: &Path, path: &Path) -> bool {
+    let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
+    name == "__pycache__"
+        || is_unused_anywhere(path)
+        || path.strip_prefix(prefix).is_ok_and(|path| UNUSED.iter().any(|unused| path == Path::new(unused)))
+        || (name.starts_with("python") || name.starts_with("pypy")) && path == prefix.join("lib").join(name)
+}
+
+/// Returns whether Python does not need this file or directory of the directory `modules`. Installed packages are in
+/// directories of their own, which Python reports if it uses them.
+fn is_unused_by_python(modules: &Path, path: &Path) -> bool {
+    is_unused_anywhere(path)
+        || path.ends_with("site-packages")
+        || path.ends_with("dist-packages")
+        // The tests of the standard library.
+        || path == modules.join("test") && modules.join("os.py").exists()
+}
+
+fn is_unused_anywhere(path: &Path) -> bool {
+    path.ends_with(".git") || path.extension().is_some_and(|extension| extension == "a")
+}
+
+/// Returns the program that a shim of pyenv, rbenv, nodenv or asdf starts in this directory; `None` if it is no shim.
+fn shim_target(program: &Path, directory: &Path) -> Option<PathBuf> {
+    program.parent().filter(|folder| folder.ends_with("shims"))?;
+    let text = fs::read_to_string(program).ok()?;
+    // `exec "PREFIX/libexec/pyenv" exec "$program" "$@"`
+    let line = text.lines().find_map(|line| line.trim().strip_prefix("exec "))?;
+    let (manager, _) = line.split_once(" exec ")?;
+    let mut command = Command::new(manager.trim_matches('"'));
+    command.arg("which").arg(program.file_name()?).current_dir(directory).stdin(Stdio::null());
+    let output = String::from_utf8(command.output().ok()?.stdout).ok()?;
+    Some(PathBuf::from(output.trim())).filter(|program| programs::is_executable(program))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transfer::archive;
+    use std::fs::File;
+    use tempfile::TempDir;
+
+    /// Creates the file `name` in a directory, and returns its path.
+    fn write(directory: &Path, name: &str, text: &str) -> PathBuf {
+        let path = directory.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        path
+    }
+
+    /// Returns the directory for files of a test without links.
+    fn real_path(folder: &TempDir) -> PathBuf {
+        folder.path().canonicalize().unwrap()
+    }
+
+    #[test]
+    fn a_program_comes_with_its_installation_except_for_unused_files() {
+        let (folder, machine) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let root = real_path(&folder);
+        let program = write(&root, "tool/bin/server", "#!/bin/sh\n");
+        let used = ["tool/lib/module.js", "tool/lib/include/a.js", "tool/share/data"];
+        let unused =
+            ["tool/lib/a.a", "tool/include/a.h", "tool/share/man/a", "tool/.git/a", "tool/runs/a", "other"];
+        for name in used.iter().chain(&unused) {
+            write(&root, name, "");
+        }
+        let mut image = Initramfs::default();
+        let mut installations = Installations::new(None, &root.join("tool/runs"));
+        let packages = Packages::default();
+        assert_eq!(installations.add(&mut image, &program, &packages).unwrap(), Some(program.clone()));
+        assert_eq!(installations.add(&mut image, &program, &packages).unwrap(), None, "once is enough");
+        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
+        let exists = |name: &&str| machine.path().join(root.strip_prefix("/").unwrap()).join(name).exists();
+        assert!(exists(&"tool/bin/server") && used.iter().all(exists));
+        assert_eq!(unused.iter().find(|name| exists(name)), None);
+    }
+
+    #[test]
+    fn a_shim_is_replaced_by_the_program_that_it_starts() {
+        let (folder, machine) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let root = real_path(&folder);
+        // `env which sh` prints a path, as `pyenv which sh` does.
+        let shim = write(&root, "shims/sh", "#!/bin/sh\nexec \"/usr/bin/env\" exec \"$program\" \"$@\"\n");
+        let mut image = Initramfs::default();
+        let mut installations = Installations::new(Some(&root), &root);
+        let program = installations.add(&mut image, &shim, &Packages::default()).unwrap().unwrap();
+        assert!(program.ends_with("bin/sh") && program != shim, "{program:?}");
+        installations.add_launchers(&mut image);
+        archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
+        let launcher = machine.path().join(shim.strip_prefix("/").unwrap());
+        let text = fs::read_to_string(&launcher).unwrap();
+        assert_eq!(text, format!("#!/bin/sh\nexec '{}' \"$@\"\n", program.display()));
+        assert!(programs::is_executable(&launcher));
+        let other = write(&root, "other/sh", &text);
+        assert_eq!(shim_target(&other, &root), None);
+    }
+
+    #[test]
+    fn an_installation_that_does_not_fit_is_refused_by_name() {
+        let folder = TempDir::new().unwrap();
+        let root = real_path(&folder);
+        let program = write(&root, "jdk/bin/server", "#!/bin/sh\n");
+        let large = write(&root, "jdk/lib/modules", "");
+        // It takes no space on the disk.
+        File::options().write(true).open(large).unwrap().set_len(size_limit::LIMIT + 1).unwrap();
+        let mut installations = Installations::new(None, &root);
+        let refused = installations.add(&mut Initramfs::default(), &program, &Packages::default());
+        let text = refused.unwrap_err().to_string();
+        assert!(text.contains(root.join("jdk").to_str().unwrap()) && text.contains("900 MiB"), "{text}");
+    }
+
+    #[test]
+    fn installations_have_to_fit_beside_the_directory_of_the_definition() {
+        let folder = TempDir::new().unwrap();
+        let program = write(&real_path(&folder), "jdk/bin/server", "#!/bin/sh\n");
+        write(&real_path(&folder), "jdk/lib/modules", "");
+        let mut installations = Installations::new(None, Path::new(""));
+        installations.count_project(Path::new("/project"), size_limit::LIMIT, true);
+        let refused = installations.add(&mut Initramfs::default(), &program, &Packages::default());
+        let text = refused.unwrap_err().to_string();
+        assert!(text.contains("/project (900 MiB)"), "{text}");
+    }
+
+    #[test]
+    fn directories_that_projects_share_are_no_installations() {
+        let files = vec![PathBuf::from("/var/tmp")];
+        let python = Python { executable: "/usr/bin/python3".into(), files, user: None };
+        let mut image = Initramfs::default();
+        Installations::new(None, Path::new("")).add_python(&mut image, &python).unwrap();
+        assert_eq!(image.digest().unwrap(), Initramfs::default().digest().unwrap());
+    }
+
+    #[test]
+    fn the_path_of_a_directory_shows_whether_it_belongs_to_a_program() {
+        let belongs = |path: &str| belongs_to_program(Path::new(path));
+        assert!(["/opt/kv/lib", "/usr/local/lib/kv", "/usr/lib/kv"].iter().all(|path| belongs(path)));
+        let others =
+            ["/opt", "/usr/local/bin", "/srv/kv", "/tmp/kv", "/var/lib/kv", "/home/ann/kv", "/etc/kv"];
+        assert!(!others.iter().any(|path| belongs(path)));
+    }
+
+    #[test]
+    fn modules_of_python_do_not_include_packages_and_tests() {
+        let folder = TempDir::new().unwrap();
+        let modules = real_path(&folder);
+        write(&modules, "os.py", "");
+        let is_unused = |name: &str| is_unused_by_python(&modules, &modules.join(name));
+        assert!(is_unused("test") && is_unused("site-packages") && is_unused("config/libpython3.a"));
+        assert!(!is_unused("unittest") && !is_unused("json/test") && !is_unused("__pycache__"));
+    }
+}
