@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 /// The kernel allots processor time in periods of 100 ms, and at least 1 ms per period.
 const PERIOD_US: u64 = 100_000;
 const LEAST_US: u64 = 1_000;
+/// How often a limit is computed and set.
+const ATTEMPTS: usize = 20;
 /// How long freezing and thawing may take.
 const FREEZE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -190,12 +192,12 @@ impl AppliedLimit {
         &mut self,
         note: impl FnOnce(&SavedSettings) -> Result<(), CgroupError>,
     ) -> Result<(), CgroupError> {
-        let files = self.files()?.into_iter();
-        let files: Vec<_> = files.map(|(file, text)| (self.group.join(file), text)).collect();
-        let before = SavedSettings::of(files.iter().map(|(file, _)| file.clone()))?;
+        let before = SavedSettings::of(self.files()?.iter().map(|(file, _)| self.group.join(file)))?;
         note(&before)?;
         self.before = before;
-        files.iter().try_for_each(|(file, text)| write(file, text))?;
+        repeat_while_busy(|| {
+            self.files()?.iter().try_for_each(|(file, text)| write(&self.group.join(file), text))
+        })?;
         self.wait_for_freezer(true)
     }
 
@@ -251,6 +253,18 @@ impl AppliedLimit {
     }
 }
 
+/// Calls `set` again if the kernel is busy. Version 1 of control groups reports that for a memory limit below the usage, which
+/// may have grown since it was read.
+fn repeat_while_busy(mut set: impl FnMut() -> Result<(), CgroupError>) -> Result<(), CgroupError> {
+    for _ in 1..ATTEMPTS {
+        match set() {
+            Err(error) if error.source.raw_os_error() == Some(libc::EBUSY) => {}
+            done => return done,
+        }
+    }
+    set()
+}
+
 impl Drop for AppliedLimit {
     fn drop(&mut self) {
         // To get the error, call `release`; a remaining group can be found by `find`.
@@ -272,6 +286,21 @@ fn field(text: &str, name: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_is_set_again_only_while_the_kernel_is_busy() {
+        for (errno, failures, expected) in
+            [(libc::EBUSY, 2, (true, 3)), (libc::EBUSY, 99, (false, ATTEMPTS)), (libc::EINVAL, 2, (false, 1))]
+        {
+            let mut calls = 0;
+            let done = repeat_while_busy(|| {
+                calls += 1;
+                let refused = CgroupError::new("set the limit", std::io::Error::from_raw_os_error(errno));
+                if calls <= failures { Err(refused) } else { Ok(()) }
+            });
+            assert_eq!((done.is_ok(), calls), expected);
+        }
+    }
 
     #[test]
     fn a_limit_that_could_not_be_removed_is_removed_by_the_next_attempt() {
