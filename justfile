@@ -28,7 +28,7 @@ renew:
 
 # Write only the golden files anew, which is quick
 renew-outputs:
-    UPDATE_GOLDENFILES=1 cargo test --workspace --tests -- golden script explanations_of_every_kind generated_page
+    for name in golden script explanations_of_every_kind generated_page; do UPDATE_GOLDENFILES=1 cargo test --workspace --tests -- $name || exit; done
 
 # The second clippy checks the checkers as other programs use them, without the features that only the program needs.
 [doc("Run all linters")]

@@ -80,3 +80,69 @@ fn valid_seeds_leave_no_files_and_mistakes_are_errors() {
     }
     assert_eq!(fs::read_dir(store.path()).unwrap().count(), 0);
 }
+
+#[test]
+fn a_cluster_can_be_deployed_with_the_items_of_earlier_versions() {
+    use clap::Parser;
+    use tribunal::args::{Args, Command};
+    use tribunal::target::{self, Deployment};
+
+    let Command::Test(args) = Args::parse_from(["tribunal", "test", "raft", "--on", "sim"]).command else {
+        panic!()
+    };
+    target::refuse_without_effect(&args).unwrap();
+    let system = systems::find(&args.system).unwrap();
+    let deployment = Deployment {
+        target: target::resolve(args.on).unwrap().0,
+        engine: target::docker_options_for(&args.engine, &system, args.on).unwrap(),
+        system,
+        nodes: 3,
+        spares: target::SPARES,
+        bug: None,
+        retry: false,
+        steady: false,
+        black_box: false,
+        snapshot_every: None,
+        rng: history::Rng::new(0),
+        lossy_disks: false,
+        thread_delays: None,
+        ssh: args.ssh,
+        home: ".".into(),
+    };
+    assert_eq!(deployment.prepare().unwrap().nodes().len(), 3);
+}
+
+#[test]
+#[ignore = "soak: builds the library again"]
+fn soak_a_crate_outside_the_checkout_runs_the_examples() {
+    let (root, user) =
+        (Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap(), tempfile::tempdir().unwrap());
+    let manifest = format!(
+        "[package]\nname = \"user\"\nedition = \"2024\"\n[profile.dev]\ndebug = false\n\
+         [dev-dependencies]\ntribunal = {{ git = \"file://{}\", default-features = false }}\n",
+        root.display()
+    );
+    fs::write(user.path().join("Cargo.toml"), manifest).unwrap();
+    fs::copy(root.join("Cargo.lock"), user.path().join("Cargo.lock")).unwrap();
+    fs::create_dir(user.path().join("tests")).unwrap();
+    for name in ["partitions.rs", "own_protocol.rs"] {
+        fs::copy(root.join("harness/examples").join(name), user.path().join("tests").join(name)).unwrap();
+    }
+    let test = |program: &str| {
+        let mut cargo = std::process::Command::new(env!("CARGO"));
+        cargo
+            .arg("test")
+            .current_dir(user.path())
+            .env("TRIBUNAL_PROGRAM", program)
+            .env_remove("CARGO_TARGET_DIR");
+        crate::test_program::ProgramResult::of(cargo.output().unwrap())
+    };
+    let passed = test(env!("CARGO_BIN_EXE_tribunal"));
+    assert!(passed.code == Some(0) && passed.out.matches("1 passed").count() == 2, "{}", passed.transcript());
+    let failed = test("/bin/true");
+    assert!(
+        failed.code != Some(0) && failed.transcript().contains("set TRIBUNAL_PROGRAM"),
+        "{}",
+        failed.transcript()
+    );
+}
