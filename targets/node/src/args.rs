@@ -3,7 +3,7 @@
 use crate::NodeError;
 use history::NodeId;
 use protocols::{Bug, Options, Timing};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct NodeArgs {
     #[cfg_attr(feature = "clap", arg(long = "spare", value_name = "NODE"))]
     pub spares: Vec<NodeId>,
     /// Address to listen on
-    #[cfg_attr(feature = "clap", arg(long, value_name = "IP", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST)))]
+    #[cfg_attr(feature = "clap", arg(long, value_name = "IP", default_value_t = IpAddr::from([127, 0, 0, 1])))]
     pub listen: IpAddr,
     /// Ports to listen on for other nodes, for clients and for control; 0 lets the operating system choose
     #[cfg_attr(feature = "clap", arg(long, value_name = "PEERS,CLIENTS,CONTROL", default_value = "0,0,0"))]
