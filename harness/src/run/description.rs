@@ -32,7 +32,8 @@ impl PreparedTest {
             started: self.started.clone(),
             system: system.name().to_owned(),
             target: spec.on.name().to_owned(),
-            workload: workload.name.to_owned(),
+            // `tribunal check` must not take the checkers of a built-in workload for those of the user.
+            workload: format!("{}{}", if test.workload.is_some() { "own-" } else { "" }, workload.name),
             expect: level.clone(),
             keys: spec.keys,
             key_dist: spec.key_dist.map(|distribution| distribution.name().to_owned()),

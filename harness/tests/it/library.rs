@@ -61,6 +61,8 @@ fn a_checker_of_the_user_decides_the_verdict_and_guides_shrinking() {
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(message.contains("There are too many.") && !message.contains("reproduce:"), "{message}");
     assert_eq!(failed.shrink().unwrap().history.ops().len(), 3);
+    let checked = run(&["check", failed.run_directory.path.to_str().unwrap()], store.path());
+    assert!(checked.code == Some(254) && checked.err.contains("own-register"), "{}", checked.transcript());
     let refused = run(&["replay", failed.run_directory.path.to_str().unwrap()], store.path());
     assert!(refused.code == Some(254) && refused.err.contains("program in Rust"), "{}", refused.transcript());
 }
