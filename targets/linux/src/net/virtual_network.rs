@@ -16,6 +16,10 @@ use super::table::Traffic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long the kernel may take to activate the links of a new network.
+const ACTIVATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The name of the bridge that connects the machines of a [`VirtualNetwork`], and of the nftables table that filters its
 /// frames.
@@ -86,6 +90,7 @@ impl VirtualNetwork {
             let made = (0..machines).map(|place| Machine::create(&mut links, bridge, place, six));
             let machines = made.collect::<Result<Vec<Machine>, NetError>>()?;
             fill_neighbour_tables(&mut links, &machines)?;
+            await_links(&machines).map_err(|error| NetError::new("open a socket on the bridge", error))?;
             Ok((machines, BridgeFilter::install(BRIDGE_NAME)?))
         })?;
         let (cut, impaired, repaired) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
@@ -327,6 +332,22 @@ fn fill_neighbour_tables(links: &mut Links, machines: &[Machine]) -> Result<(), 
         let others: Vec<(IpAddr, Mac)> = all.iter().copied().filter(|(_, mac)| *mac != machine.mac).collect();
         within(&machine.network, || Links::here()?.add_neighbours(CARD, &others))
     })
+}
+
+/// Waits until a datagram of each machine has reached the hub, in whose namespace this thread is. The kernel activates a link some
+/// time after both ends are up, and drops its frames until then. A link that stays down is left for its users to report.
+fn await_links(machines: &[Machine]) -> std::io::Result<()> {
+    let hub = UdpSocket::bind((addresses(0).0, 0))?;
+    hub.set_read_timeout(Some(Duration::from_millis(5)))?;
+    let (address, deadline) = (hub.local_addr()?, Instant::now() + ACTIVATION_TIMEOUT);
+    for machine in machines {
+        let has_arrived = || {
+            let _dropped = machine.probe.send_to(&[], address);
+            std::iter::from_fn(|| hub.recv_from(&mut []).ok()).any(|(_, from)| from.ip() == machine.ipv4)
+        };
+        while !has_arrived() && Instant::now() < deadline {}
+    }
+    Ok(())
 }
 
 /// Returns what the impairer did to the frames of a link, if it had an effect. The impairer only receives copies:
