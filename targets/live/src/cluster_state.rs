@@ -147,10 +147,10 @@ impl ClusterState {
         // Nodes in containers exit if their status is not requested for some seconds, and other nodes may take longer to start.
         self.nodes.values().for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status())));
         for (node, pid) in started {
-            let serves =
-                node.wait_until_serving(pid, deadline.saturating_duration_since(Instant::now())).await;
-            serves.map_err(|why| self.not_started(node, &why))?;
+            // Many nodes on few processors get ready one after the other.
+            node.wait_until_serving(pid, limit).await.map_err(|why| self.not_started(node, &why))?;
         }
+        let deadline = deadline.max(Instant::now() + ELECTION_TIMEOUT);
         while self.system.has_leader() && self.primaries().is_empty() {
             if Instant::now() >= deadline {
                 let why = format!("none of {count} nodes became leader within {} s", limit.as_secs());
