@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn the_working_directory_does_not_matter() {
-        let name = "../.ci/run";
+        let name = "../../.ci/run";
         assert!(is_executable(Path::new(name)), "it is there");
         assert_eq!(find(name), None);
     }
