@@ -1,6 +1,5 @@
 //! Tests that Redis never returns an id twice, with a generator, a client and a checker of one's own.
 #![cfg(test)]
-
 use std::io::{self, BufRead, BufReader, Write};
 use std::{collections::BTreeMap, net::SocketAddr, net::TcpStream, time::Duration};
 use tribunal::checkers::{Anomaly, Budget, Checker, Report};
@@ -8,11 +7,12 @@ use tribunal::history::{Call, CallKind, History, Key, Outcome, Reply, Rng};
 use tribunal::workloads::combinators::{stagger, until_ok};
 use tribunal::workloads::{Context, Generator, GeneratorStep, Settings, Workload};
 
+const NEXT: Call = Call::NextId { key: Key(0) };
 struct Ids;
 
 impl Generator for Ids {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        GeneratorStep::Call { process: context.free[0], call: Call::NextId { key: Key(0) }, node: None }
+        GeneratorStep::Call { process: context.free[0], call: NEXT, node: None }
     }
 }
 
@@ -36,7 +36,7 @@ impl Checker for Ids {
 }
 
 fn workload(settings: &Settings, rng: Rng) -> Workload {
-    let (main, finale) = (Box::new(stagger(settings.rate, rng, Ids)), Box::new(until_ok([])));
+    let (main, finale) = (Box::new(stagger(settings.rate, rng, Ids)), Box::new(until_ok([NEXT])));
     Workload { name: "ids", calls: vec![CallKind::NextId], main, finale, checkers: vec![Box::new(Ids)] }
 }
 
