@@ -76,7 +76,7 @@ impl PlannedStop {
     /// The test does not stop before its end.
     pub const NEVER: PlannedStop = PlannedStop { shell: Time::NEVER, branch: Time::NEVER };
 
-    /// Encodes it as the contents of [`STOP_TIME`]. The first byte is never zero, because the time that it takes to write a
+    /// Encodes it as the contents of its file. The first byte is never zero, because the time that it takes to write a
     /// file depends on the number of zeros at its beginning.
     pub fn encode(self) -> Vec<u8> {
         [&[1], &self.shell.0.to_le_bytes()[..], &self.branch.0.to_le_bytes()].concat()
