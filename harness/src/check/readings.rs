@@ -106,20 +106,27 @@ impl Readings<'_> {
         Ok(checked)
     }
 
-    /// Checks an invalid history with each suspected mapping. Returns what to say about the first one that leaves no anomaly.
+    /// Checks an invalid history with each suspected mapping. Returns what to say about the simplest ones that leave no anomaly.
     fn confirm(
         &mut self,
         suspicions: &[Suspicion],
         request: &CheckRequest,
         mut reader: Reader,
     ) -> Option<String> {
-        suspicions.iter().find_map(|Suspicion { mapping, option, denial, .. }| {
-            reader.mapping = Some(mapping.clone());
-            let verdict = self.with(request, &reader).ok()?.0.analysis.verdict;
-            (verdict != Verdict::Invalid).then(|| {
-                format!("the history is invalid with {denial}, but {verdict} with {option}: choose one")
-            })
-        })
+        let (mut denial, mut readings) = (None, Vec::new());
+        for suspicion in suspicions {
+            if denial.is_some() && suspicion.is_compound {
+                continue;
+            }
+            reader.mapping = Some(suspicion.mapping.clone());
+            let verdict =
+                self.with(request, &reader).map_or(Verdict::Invalid, |(checked, _)| checked.analysis.verdict);
+            if verdict != Verdict::Invalid {
+                denial.get_or_insert(&suspicion.denial);
+                readings.push(format!("{verdict} with {}", suspicion.option));
+            }
+        }
+        Some(format!("the history is invalid with {}, but {}: choose one", denial?, readings.join(", and ")))
     }
 
     /// Checks the file as a stream if that leaves no doubts, or else with a mapping.

@@ -298,6 +298,85 @@ fn a_part_of_the_key_is_suspected_for_every_kind_of_object() {
 }
 
 #[test]
+fn a_part_of_the_key_may_be_missing_or_stand_beside_names_in_values() {
+    let table = |header: &str, [first, second]: [&str; 2]| {
+        format!(
+            "op,{header},value,start,end,status\nput,{first},1,1,2,ok\nput,{second},2,3,4,ok\nget,{first},1,5,6,ok\n"
+        )
+    };
+    let lists =
+        "0 txn [[:append 1 1]] :@ 1; 0 txn [[:append 1 2]] :@ 2; 0 txn [[:r 1 nil]] :@ 1 > [[:r 1 [1]]]";
+    let pairs = "0 write [1 1] :@ 1; 0 write [1 2] :@ 2; 0 cas [1 [1 3]] :@ 1; 0 read [1 nil] :@ 1 > [1 3]";
+    for (file, key) in [
+        (table("db,key", [",x", "2,x"]), "db+key"),
+        (table("db,key", [",x", "b,x"]), "db+key"),
+        (table("index,key", ["users,x", "orders,x"]), "index+key"),
+        (table("db,key", ["a+b,c", "a,b+c"]) + "put,a,c,3,3,4,ok\n", "db+key"),
+        (edn("0 write 1; 0 write 2 :db 2; 0 read nil > 1"), "db"),
+        (edn("0 write 1 :db 1; 1 write 2 :db 2; 0 read nil :db 1 > 1"), "db"),
+        (edn("0 write 1 > 1 :db 1; 0 write 2 > 2 :db 2; 0 read nil > 1 :db 1"), "db"),
+        (edn(&lists.replace('@', "db")), "db"),
+        (edn(&lists.replace('@', "key")), "key"),
+        (edn(&pairs.replace('@', "db")), "db"),
+        (edn(&pairs.replace('@', "key")), "key"),
+    ] {
+        expect(&file, "", 2, &[&format!("valid with --map key={key}")]);
+        expect(&file, &format!("--map key={key}"), 0, &[]);
+    }
+    for stale in [lists, pairs] {
+        let file = edn(&stale.replace(":@ 2", ":@ 1").replace('@', "db"));
+        expect(&file, "", 1, &[]);
+        expect(&file, "--map key=db", 1, &[]);
+    }
+    expect(edn("0 write 1; 0 read nil > 1; 0 read nil > nil :cached true"), "", 1, &["stale"]);
+}
+
+#[test]
+fn a_result_may_wrap_the_written_value() {
+    for (written, read) in [("abc", "b'abc'"), ("1", "Ok(Some(1))"), ("1", "[[1]]")] {
+        let table = format!("op,key,value,start,end\nput,x,{written},1,2\nget,x,{read},5,6\n");
+        expect(&table, "", 2, &["invalid with --map unwrap=no, but valid with --map unwrap=yes"]);
+        expect(&table, "--map unwrap=yes", 0, &[]);
+        expect(&table, "--map unwrap=no", 1, &["phantom"]);
+        expect(table + "put,x,2,3,4\n", "", 1, &[]);
+    }
+}
+
+#[test]
+fn a_number_that_a_change_returns_may_be_a_code() {
+    for (success, failure) in [("0", "-1"), ("1", "0"), ("0", "14")] {
+        let table = format!(
+            "op,key,value,result,start,end\nput,x,1,{success},1,2\nput,x,2,{failure},3,4\nget,x,,1,5,6\n"
+        );
+        expect(&table, "", 2, &[&format!("valid with --map type.{failure}=info")]);
+        expect(&table, &format!("--map type.{failure}=fail"), 0, &[]);
+        expect(&table, &format!("--map type.{success}=ok,type.{failure}=ok"), 1, &["stale"]);
+    }
+    expect("op,key,value,result,start,end\nput,x,1,7,1,2\nput,x,2,8,3,4\nget,x,,1,5,6\n", "", 1, &["stale"]);
+    let locks =
+        "client,op,key,result,start,end\n1,lock,m,1,1,2\n2,lock,m,0,3,4\n1,unlock,m,1,5,6\n2,lock,m,1,7,8\n";
+    expect(locks, "", 2, &["type.0=info"]);
+    expect(locks, "--map type.1=ok,type.0=fail", 0, &[]);
+}
+
+#[test]
+fn the_error_of_a_read_may_say_that_it_found_nothing() {
+    let table = |error| {
+        format!("op,key,value,error,start,end\nput,x,1,none,1,2\nget,x,,{error},3,4\nget,x,1,-,5,6\n")
+    };
+    expect(
+        table("ErrNotFound"),
+        "",
+        2,
+        &["invalid with --map nil=ErrNotFound, but valid with --map nil=nil"],
+    );
+    expect(table("ErrNotFound"), "--map nil=ErrNotFound", 1, &["stale"]);
+    expect(table("ErrNotFound").replace("1,2\n", "1,4\n"), "", 0, &[]);
+    expect(table("timeout"), "", 0, &[]);
+    expect(table("none"), "", 1, &["stale"]);
+}
+
+#[test]
 fn a_value_that_is_read_only_while_nothing_is_written_may_be_nil() {
     for (word, written) in [("<deleted>", "1"), ("no entry", "a"), ("-1", "1"), ("0", "1"), ("false", "1")] {
         let table =
@@ -319,14 +398,22 @@ fn what_may_say_that_an_operation_failed_is_not_passed_over() {
     for (header, rows, option, denial) in [
         ("", ["", "timeout", ""], "error-text=timeout", "error-text=none"),
         ("", ["", "ERROR: connection 7 closed", ""], "error-text=error", "error-text=none"),
-        (",msg", [",", ",connection closed", ","], "error=msg,type.ok=return", "ignore=msg,type.ok=ok"),
+        (",msg", [",", ",connection closed", ","], "error=msg,type.ok=return", "ignore=msg"),
         (",timed_out", [",false", ",true", ",false"], "type.ok=return", "type.ok=ok"),
     ] {
         let [write, failed, read] = rows;
         let table = format!(
             "op,key,start,end,status,value{header}\nput,x,1,2,ok,1{write}\nget,x,3,4,ok,{failed}\nget,x,5,6,ok,1{read}\n"
         );
-        expect(&table, "", 2, &[&format!("invalid with --map {denial}, but valid with --map {option}:")]);
+        expect(
+            &table,
+            "",
+            2,
+            &[
+                &format!("invalid with --map {denial}, but valid with"),
+                &format!("valid with --map {option}:"),
+            ],
+        );
         expect(&table, &format!("--map {option}"), 0, &[]);
         expect(&table, &format!("--map {denial}"), 1, &[]);
         expect(format!("{table}get,x,7,8,ok,2{read}\n"), "", 1, &["phantom"]);

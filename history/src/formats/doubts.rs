@@ -22,7 +22,7 @@ pub(super) struct Doubts {
     field: Option<(String, Role)>,
     /// Whether a successful read has fields that Jepsen does not define.
     reads_have_others: bool,
-    /// Whether an invocation has such fields, and its value is neither a transaction nor a pair.
+    /// Whether an invocation or a success has such fields, or a `:key` beside a value that may name objects itself.
     pub calls_have_others: bool,
 }
 
@@ -34,13 +34,18 @@ impl Doubts {
         }
     }
 
+    /// Examines an invocation that has a `:key`.
+    pub fn keyed_call(&mut self, tape: &Tape, record: &Record) {
+        self.calls_have_others |= record.f.and_then(|f| tape.word(f)) != Some(b"cas")
+            && record.value.is_some_and(|value| matches!(tape.node(value), Node::Items { .. }));
+    }
+
     /// Examines a client's record that has fields that Jepsen does not define.
     pub fn fields(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
         if self.field.is_some() {
             return;
         }
-        let is_plain = || record.value.is_none_or(|value| !matches!(tape.node(value), Node::Items { .. }));
-        self.calls_have_others |= kind == RecordType::Invoke && is_plain();
+        self.calls_have_others |= matches!(kind, RecordType::Invoke | RecordType::Ok);
         self.reads_have_others |=
             kind == RecordType::Ok && matches!(record.f.and_then(|f| tape.word(f)), Some(b"read" | b"get"));
         for (field, value) in tape.pairs(tape.root()) {

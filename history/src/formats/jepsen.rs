@@ -304,6 +304,9 @@ impl<'v> RecordConverter<'v> {
         if record.has_others {
             self.doubts.fields(tape, record, kind);
         }
+        if record.key.is_some() && kind == RecordType::Invoke {
+            self.doubts.keyed_call(tape, record);
+        }
         match (self.time, record.time, kind) {
             (Some(time), _, RecordType::Invoke) => {
                 self.doubts.times.invocation(line, time as i128, self.is_order_stated(record));

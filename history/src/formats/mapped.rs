@@ -6,6 +6,7 @@
 mod envelopes;
 mod etcd;
 mod fields;
+mod keys;
 mod meaning;
 mod sheet;
 mod spans;
@@ -120,11 +121,12 @@ fn record(
     };
     let (kind, value) =
         if step.is_call { ("invoke", values.argument(operation)) } else { values.outcome(operation) };
+    let (key, value) = keys::place(values, operation, value);
     let mut text = format!(r#"{{"index" {label} "type" "{kind}" "f" "{}""#, operation.first.function);
     let time = time.map(|time| time.to_string());
     let named = [
         ("process", operation.process.as_deref()),
-        ("key", operation.cell(fields, Role::Key)),
+        ("key", key.as_deref()),
         ("value", value.as_deref()),
         ("error", fields.cell(row, Role::Error)),
         ("time", time.as_deref()),

@@ -23,6 +23,8 @@ pub struct Mapping {
     pub(super) absent: Vec<String>,
     /// The parts of results that show that a read failed, in lower case; `None` if the user did not say.
     pub(super) error_texts: Option<Vec<String>>,
+    /// Whether a result such as `Some(1)` stands for the written value inside it; `None` if the user did not say.
+    pub(super) unwraps: Option<bool>,
     /// Whether a string of digits equals the integer.
     pub(super) digits_are_numbers: Option<bool>,
 }
@@ -85,6 +87,8 @@ impl Mapping {
             ("order", None, _) => return Err("the order is file or time".to_owned()),
             ("digits", None, "numbers" | "strings") => self.digits_are_numbers = Some(choice == "numbers"),
             ("digits", None, _) => return Err("digits are numbers or strings".to_owned()),
+            ("unwrap", None, "yes" | "no") => self.unwraps = Some(choice == "yes"),
+            ("unwrap", None, _) => return Err("unwrap is yes or no".to_owned()),
             ("unit", None, _) => {
                 let unit = vocabulary::split_unit(&choice).filter(|(rest, _)| rest.is_empty());
                 self.unit = Some(unit.ok_or("the unit is s, ms, us or ns")?.1);
@@ -100,7 +104,7 @@ impl Mapping {
                 let is_named = |role: &Role| word.is_none() && (role.name() == name || role.field() == name);
                 let role = Role::ALL.into_iter().find(is_named).ok_or_else(|| {
                     let roles = Role::ALL.map(Role::name).join(", ");
-                    format!("before the = stands one of {roles}, ignore, nil, error-text, order, unit, digits, function.NAME and type.NAME")
+                    format!("before the = stands one of {roles}, ignore, nil, error-text, unwrap, order, unit, digits, function.NAME and type.NAME")
                 })?;
                 self.fields.entry(role).or_default().push(value.to_owned());
             }

@@ -37,7 +37,7 @@ pub struct Interpreted {
     pub scanned: Scanned,
     /// Whether the file was streamed, but should be read again with a mapping. The warnings say why.
     pub needs_mapping: bool,
-    /// Whether the file was streamed, and its invocations have fields that were not read. Before an anomaly is reported, a
+    /// Whether the file was streamed, and its operations have fields that were not read. Before an anomaly is reported, a
     /// mapping should show that none of them names the object.
     pub has_unread_fields: bool,
     /// Guesses that may have caused an anomaly, each with the option that settles it.
@@ -74,6 +74,8 @@ pub struct Suspicion {
     pub option: String,
     /// The option that rules it out.
     pub denial: String,
+    /// Whether it combines several others, which come before it.
+    pub is_compound: bool,
 }
 
 type Visit<'v> = &'v mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>;

@@ -111,11 +111,16 @@ pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
     names.find_map(|(name, unit)| Some((text.strip_suffix(name)?, unit)))
 }
 
+/// Whether programs write this word for null.
+pub(super) fn means_null(word: &str) -> bool {
+    word == "-" || position("nil null none undefined na", &plain(word)).is_some()
+}
+
 /// Whether programs write this word for an object that does not exist.
 pub(super) fn means_absent(word: &str) -> bool {
     let plain = plain(word);
-    word == "-"
-        || position("nil null none undefined na missing empty", &plain).is_some()
+    means_null(word)
+        || position("missing empty", &plain).is_some()
         || ["notfound", "nokey", "nosuchkey", "notexist"].iter().any(|part| plain.contains(part))
 }
 

@@ -2,7 +2,7 @@
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, KEPT_FIELDS, Kind, Role};
-use super::super::{Mapping, ReadError, times};
+use super::super::{Mapping, ReadError, forms, times};
 use super::meaning::Entry;
 use super::sheet::{Row, Sheet, word};
 use super::{Notes, unclear};
@@ -19,6 +19,8 @@ pub(super) struct Fields<'s> {
     ignored: Vec<usize>,
     /// The roles that the user named.
     given: Vec<Role>,
+    /// Whether the columns of the key are its parts, as in `bucket+name`.
+    is_key_joined: bool,
 }
 
 /// Whether the field `path` is inside the field `outer`.
@@ -33,8 +35,16 @@ impl<'s> Fields<'s> {
     /// If the mapping names a field that no record has.
     pub fn choose(sheet: &'s Sheet, mapping: &Mapping, notes: &mut Notes) -> Result<Fields<'s>, ReadError> {
         let given = mapping.fields.keys().copied().collect();
-        let mut fields = Fields { sheet, columns: BTreeMap::new(), ignored: Vec::new(), given };
+        let mut fields =
+            Fields { sheet, columns: BTreeMap::new(), ignored: Vec::new(), given, is_key_joined: false };
         for (role, names) in &mapping.fields {
+            let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
+            if let (Role::Key, [name]) = (role, &names[..])
+                && sheet.column(name).is_none()
+                && name.contains('+')
+            {
+                (fields.is_key_joined, names) = (true, name.split('+').collect());
+            }
             let columns = names.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
             fields.columns.insert(*role, columns);
         }
@@ -100,6 +110,7 @@ impl<'s> Fields<'s> {
                         .any(|other| matches!(&*vocabulary::plain(other), "call" | "invoke" | "invocation"))
             }
             Role::Start | Role::End | Role::Time => words().any(|word| times::parse(word).is_some()),
+            Role::Index => words().any(|word| forms::digits(word).is_some()),
             _ => true,
         }
     }
@@ -108,7 +119,7 @@ impl<'s> Fields<'s> {
         let path = &self.sheet.columns[column];
         let covers = |other: &usize| {
             let other = &self.sheet.columns[*other];
-            other == path || is_inside(path, other) || other.split('+').any(|part| part == path)
+            other == path || is_inside(path, other)
         };
         self.columns.values().flatten().chain(&self.ignored).any(covers)
             || KEPT_FIELDS.contains(&path.as_str())
@@ -235,6 +246,12 @@ impl<'s> Fields<'s> {
     /// Returns the path of the first field of a role.
     pub fn path(&self, role: Role) -> Option<&'s str> {
         Some(&self.sheet.columns[*self.columns.get(&role)?.first()?])
+    }
+
+    /// Returns the columns that together name the object.
+    pub fn key_parts(&self) -> &[usize] {
+        let columns = self.columns.get(&Role::Key).map_or(&[][..], Vec::as_slice);
+        if self.is_key_joined { columns } else { &columns[..columns.len().min(1)] }
     }
 
     /// Returns the cell of a row that has this role.

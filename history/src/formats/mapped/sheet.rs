@@ -61,7 +61,13 @@ impl Sheet {
             rows: Vec::new(),
             etcd: Etcd::default(),
             has_initial: reader.options.initial.is_some() || reader.options.nil_is_unknown,
-            named: mapping.fields.values().flatten().cloned().collect(),
+            named: mapping
+                .fields
+                .values()
+                .flatten()
+                .flat_map(|name| name.split('+'))
+                .map(str::to_owned)
+                .collect(),
             digits_are_numbers: mapping.digits_are_numbers == Some(true),
             records: 0,
             bytes_left: reader.max_bytes,
@@ -90,7 +96,6 @@ impl Sheet {
     fn add_row(&mut self, line: usize, tape: &Tape, at: usize) -> Result<(), ReadError> {
         let mut row = Row { line, number: self.records, cells: Vec::new() };
         self.add_fields(&mut row, tape, at, "", 1).map_err(|why| ReadError::Garbled { line, why })?;
-        self.add_joined_fields(&mut row);
         let bytes = ROW_BYTES + row.cells.iter().map(|(_, cell)| 48 + cell.len()).sum::<usize>();
         self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| {
             let why = "its records need a mapping, and so must fit into memory: raise --memory-budget";
@@ -98,16 +103,6 @@ impl Sheet {
         })?;
         self.rows.push(row);
         Ok(())
-    }
-
-    /// Adds a cell for each name of the mapping that joins several fields, such as `bucket+key`, once all of them have occurred.
-    fn add_joined_fields(&mut self, row: &mut Row) {
-        for name in self.named.iter().filter(|name| name.contains('+')).cloned().collect::<Vec<_>>() {
-            let part = |part: &str| Some(row.cell(self.column(part)?).map_or("nil", word));
-            let Some(parts) = name.split('+').map(part).collect::<Option<Vec<&str>>>() else { continue };
-            let text = serde_json::Value::from(parts.join("+")).to_string();
-            row.cells.push((self.add_column(name), text.into()));
-        }
     }
 
     /// Returns the number of the column with this path, which may be a new one.

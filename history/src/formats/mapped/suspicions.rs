@@ -5,14 +5,18 @@
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
 use super::super::{Mapping, Suspicion};
+use super::keys;
 use super::sheet::word;
 use super::timeline::Operation;
 use super::values::{Values, is_error};
 use rustc_hash::{FxHashMap, FxHashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of fields without a role that are examined.
 const EXAMINED_FIELDS: usize = 20;
-/// The number of fields or words that are suspected of one meaning.
+/// The number of these that are suspected of one meaning.
+const MAX_FIELDS: usize = 6;
+/// The number of words that are suspected of one meaning.
 const MAX_SUSPECTS: usize = 3;
 
 /// What a field or a word of the file may mean.
@@ -26,35 +30,55 @@ enum Hint<'f> {
     ErrorBeatsType(String),
     /// The field of values holds what increments returned.
     Sums,
+    /// This result of a change, which is a number, reports a failure.
+    Failure(&'f str),
+    /// Results hold written values in brackets or quotes.
+    Wrapped,
+    /// This error of a read, which was taken for nil, is about something else than its object.
+    NotNil(String),
 }
 
 /// Returns the suspicions about a file: each hint alone, then those of each kind together, then all. `is_jepsen` says that
 /// its records are those of Jepsen, which defines what they mean.
-pub(super) fn find(
-    values: &Values<'_>,
-    operations: &[Operation<'_>],
+pub(super) fn find<'f>(
+    values: &Values<'f>,
+    operations: &[Operation<'f>],
     mapping: &Mapping,
     is_jepsen: bool,
 ) -> Vec<Suspicion> {
     let file = File { values, operations, mapping, is_jepsen };
-    let kinds = [file.words_for_nil(), file.parts_of_key(), file.error_texts(), file.outcomes(), file.sums()];
+    let kinds = [
+        file.words_for_nil(),
+        file.parts_of_key(),
+        file.error_texts(),
+        file.outcomes(),
+        file.sums(),
+        file.notations(),
+    ];
     let all = kinds.concat();
-    let choices = all.chunks(1).chain(kinds.iter().map(Vec::as_slice)).chain([all.as_slice()]);
+    let codes = file.codes();
+    let alone = all.chunks(1).chain(codes.chunks(1));
+    let choices = alone.chain(kinds.iter().map(Vec::as_slice)).chain([codes.as_slice(), all.as_slice()]);
     let suspicions = choices.filter(|hints| !hints.is_empty()).map(|hints| file.suspicion(hints));
     let mut seen = FxHashSet::default();
     suspicions.filter(|suspicion| seen.insert(suspicion.option.clone())).collect()
 }
 
+fn is_count(function: &str) -> bool {
+    matches!(function, "inc" | "increment" | "dec" | "decrement")
+}
+
 struct File<'a, 'f> {
     values: &'a Values<'f>,
-    operations: &'a [Operation<'a>],
+    operations: &'a [Operation<'f>],
     mapping: &'a Mapping,
     is_jepsen: bool,
 }
 
 impl<'f> File<'_, 'f> {
     fn suspicion(&self, hints: &[Hint<'f>]) -> Suspicion {
-        let path = |role| self.values.fields.path(role).unwrap_or_default();
+        let fields = self.values.fields;
+        let path = |role| fields.path(role).unwrap_or_default();
         let (mut mapping, mut entries, mut denials) = (self.mapping.clone(), Vec::new(), Vec::new());
         let mut parts = Vec::new();
         for hint in hints {
@@ -80,6 +104,18 @@ impl<'f> File<'_, 'f> {
                     mapping.kinds.insert(kind.clone(), Kind::Return);
                     (format!("type.{}", quoted(kind)), "return", format!("type.{}=ok", quoted(kind)))
                 }
+                Hint::Failure(code) => {
+                    mapping.kinds.insert((*code).to_owned(), Kind::Info);
+                    (format!("type.{code}"), "info", format!("type.{code}=ok"))
+                }
+                Hint::Wrapped => {
+                    mapping.unwraps = Some(true);
+                    ("unwrap".to_owned(), "yes", "unwrap=no".to_owned())
+                }
+                Hint::NotNil(error) => {
+                    mapping.absent.push("nil".to_owned());
+                    ("nil".to_owned(), "nil", format!("nil={}", quoted(error)))
+                }
                 Hint::Sums => {
                     mapping.fields.insert(Role::Result, vec![path(Role::Value).to_owned()]);
                     ("result".to_owned(), path(Role::Value), format!("value={}", quoted(path(Role::Value))))
@@ -89,35 +125,80 @@ impl<'f> File<'_, 'f> {
             denials.push(denial);
         }
         if !parts.is_empty() {
-            let joined = format!("{}+{}", parts.join("+"), path(Role::Key));
+            let own = fields.key_parts().iter().map(|column| fields.sheet.columns[*column].as_str());
+            parts.retain(|part| *part != path(Role::Key));
+            let joined = parts.into_iter().chain(own).collect::<Vec<_>>().join("+");
             entries.insert(0, format!("key={}", quoted(&joined)));
             mapping.fields.insert(Role::Key, vec![joined]);
         }
         denials.dedup();
-        Suspicion { mapping, option: option(&entries), denial: option(&denials) }
+        let is_compound = hints.iter().filter(|hint| !matches!(hint, Hint::ErrorBeatsType(_))).count() > 1;
+        Suspicion { mapping, option: option(&entries), denial: option(&denials), is_compound }
     }
 
     /// Returns the names of the first fields without a role that pass a test.
     fn unused(&self, passes: impl Fn(&usize) -> bool) -> impl Iterator<Item = &'f str> {
         let fields = self.values.fields;
-        let columns = fields.unused().take(EXAMINED_FIELDS).filter(passes).take(MAX_SUSPECTS);
+        let columns = fields.unused().take(EXAMINED_FIELDS).filter(passes).take(MAX_FIELDS);
         columns.map(|column| fields.sheet.columns[column].as_str())
     }
 
     /// Suspects the fields that divide the operations on one key among several objects, such as a bucket.
     fn parts_of_key(&self) -> Vec<Hint<'f>> {
         let (fields, operations) = (self.values.fields, self.operations);
-        if !fields.has(Role::Key) || fields.unused().next().is_none() {
-            return Vec::new();
+        let is_unread = self.values.name_objects && !fields.is_given(Role::Key);
+        let unread = fields.path(Role::Key).filter(|_| is_unread).map(Hint::PartOfKey);
+        if fields.unused().next().is_none() {
+            return Vec::from_iter(unread);
         }
-        let keys = || operations.iter().map(|operation| operation.cell(fields, Role::Key));
-        let undivided = keys().collect::<FxHashSet<_>>().len();
+        let key = |operation| (keys::key(self.values, operation), self.values.named_object(operation));
+        let keys: Vec<_> = operations.iter().map(key).collect();
+        let undivided = keys.iter().collect::<FxHashSet<_>>().len();
         let is_part = |column: &usize| {
-            let parts = || operations.iter().map(|operation| operation.first.row.cell(*column));
-            let objects = || parts().zip(keys()).collect::<FxHashSet<_>>().len();
-            parts().all(|part| part.is_some()) && (undivided + 1..operations.len()).contains(&objects())
+            // Completions of Jepsen often have remarks, but not all of them.
+            let mut ok =
+                operations.iter().filter_map(|operation| operation.done).filter(|done| done.kind == Kind::Ok);
+            let has_remarks = self.is_jepsen && ok.any(|done| done.row.cell(*column).is_none());
+            let part = |operation: &Operation<'f>| match has_remarks {
+                true => operation.first.row.cell(*column),
+                false => operation.field(*column),
+            };
+            let objects = operations.iter().map(part).zip(&keys).collect::<FxHashSet<_>>().len();
+            (undivided + 1..operations.len()).contains(&objects)
         };
-        self.unused(is_part).map(Hint::PartOfKey).collect()
+        self.unused(is_part).map(Hint::PartOfKey).chain(unread).collect()
+    }
+
+    /// Suspects that results are wrapped, and that errors which were taken for nil mean something else.
+    fn notations(&self) -> Vec<Hint<'f>> {
+        let is_open = !self.is_jepsen && self.mapping.unwraps.is_none();
+        let wrapped = (is_open && !self.values.wrapped(self.operations).is_empty()).then_some(Hint::Wrapped);
+        wrapped.into_iter().chain(self.values.absent_errors.first().cloned().map(Hint::NotNil)).collect()
+    }
+
+    /// Suspects the numbers that changes return, if they look like codes or counts: they differ, and one is not positive.
+    fn codes(&self) -> Vec<Hint<'f>> {
+        let mut codes: BTreeMap<&str, BTreeSet<(i64, &str)>> = BTreeMap::new();
+        for operation in self.operations.iter().filter(|operation| self.values.kind(operation) == Kind::Ok) {
+            let function = operation.first.function;
+            let result = operation.done.and_then(|done| self.values.fields.cell(done.row, Role::Result));
+            let code = result
+                .map(word)
+                .filter(|code| !vocabulary::has_result(function) && self.values.said(code).is_none());
+            // A result that repeats the argument is no sign of a failure.
+            let code =
+                code.filter(|code| self.values.verdict(operation).is_some() || !code.starts_with(['0', '-']));
+            let code = code.and_then(|code| Some((code.parse().ok()?, code)));
+            codes.entry(function).or_default().extend(code);
+        }
+        codes.retain(|function, codes| {
+            !is_count(function)
+                && codes.first().is_some_and(|(least, _)| *least < 0 || *least == 0 && codes.len() > 1)
+        });
+        let is_suspect = |codes: &BTreeSet<_>, number: i64| number <= 0 || codes.len() <= MAX_SUSPECTS;
+        let suspects =
+            codes.values().flat_map(|codes| codes.iter().filter(|(number, _)| is_suspect(codes, *number)));
+        suspects.map(|(_, code)| Hint::Failure(code)).take(MAX_FIELDS).collect()
     }
 
     /// Suspects the results of reads that nothing wrote. In Jepsen, a number before the first write is an initial value.
@@ -186,7 +267,7 @@ impl<'f> File<'_, 'f> {
             && !fields.is_given(Role::Value)
             && fields.path(Role::Value).is_some_and(|path| path.starts_with(['v', 'V']));
         let has_sum = |operation: &Operation<'_>| {
-            matches!(operation.first.function, "inc" | "increment" | "dec" | "decrement")
+            is_count(operation.first.function)
                 && !operation.has_call()
                 && operation.cell(fields, Role::Value).is_some()
         };

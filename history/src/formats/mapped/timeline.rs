@@ -29,6 +29,11 @@ impl<'e> Operation<'e> {
         fields.cell(self.first.row, role).or_else(|| fields.cell(self.done?.row, role))
     }
 
+    /// Returns the cell in this column, of the invocation or else of the completion.
+    pub fn field(&self, column: usize) -> Option<&'e str> {
+        self.first.row.cell(column).or_else(|| self.done?.row.cell(column))
+    }
+
     /// Whether the file has a record for the invocation alone.
     pub fn has_call(&self) -> bool {
         self.first.kind == Kind::Invoke

@@ -8,27 +8,51 @@ use super::fields::Fields;
 use super::sheet::word;
 use super::timeline::Operation;
 use super::{Notes, unclear};
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of guessed words for nil that are printed.
+const SHOWN_WORDS: usize = 5;
 
 /// How the values of one file are written.
 pub(super) struct Values<'f> {
     pub fields: &'f Fields<'f>,
     /// Whether values name their object, as in `[key value]`.
     is_keyed: bool,
+    /// Whether they would name objects even beside a field for the key: transactions, and reads of `[key nil]`.
+    pub name_objects: bool,
     /// The results of reads that mean that the object does not exist.
     absent: BTreeSet<String>,
     /// The parts of results that show that a read failed, in lower case.
     error_texts: Vec<String>,
+    /// The errors of reads that were guessed to mean that the object does not exist.
+    pub absent_errors: Vec<String>,
+    /// The written value for each result that wraps one.
+    unwrapped: FxHashMap<String, String>,
+    /// What the user said about the results of changes.
+    kinds: BTreeMap<String, Kind>,
 }
 
-type Cell<'c> = Option<Cow<'c, str>>;
+pub(super) type Cell<'c> = Option<Cow<'c, str>>;
 
 /// Whether an error is one: programs without null write the zero of a type instead.
 pub(super) fn is_error(cell: &str) -> bool {
     let is_success = cell != "true" && vocabulary::kind(word(cell)) == Some(Kind::Ok);
-    !is_success && !matches!(word(cell), "" | "0" | "false" | "no" | "{}" | "[]" | "<nil>")
+    !is_success
+        && !matches!(word(cell), "" | "0" | "false" | "no" | "{}" | "[]")
+        && !vocabulary::means_null(word(cell))
+}
+
+/// Returns the text inside the brackets and quotes of a word such as `Ok(Some(1))`, `b'a'` or `[[1]]`.
+fn innermost(mut word: &str) -> &str {
+    let brackets = [("(", ")"), ("[", "]"), ("'", "'"), ("\"", "\""), ("\\\"", "\\\"")];
+    while let Some(inside) = brackets.iter().find_map(|(open, close)| {
+        word.trim_start_matches(|c: char| c.is_ascii_alphabetic()).strip_prefix(open)?.strip_suffix(close)
+    }) {
+        word = inside.trim_end_matches(',');
+    }
+    word
 }
 
 impl<'f> Values<'f> {
@@ -42,15 +66,20 @@ impl<'f> Values<'f> {
         mapping: &Mapping,
         notes: &mut Notes,
     ) -> Result<Values<'f>, ReadError> {
-        let absent = mapping.absent.iter().cloned().collect();
-        let error_texts = mapping.error_texts.clone().unwrap_or_default();
-        let mut values = Values { fields, is_keyed: false, absent, error_texts };
+        let mut values = Values::as_mapped(fields, mapping);
+        values.name_objects = operations.iter().any(|operation| {
+            let (function, value) = (operation.first.function, fields.cell(operation.first.row, Role::Value));
+            function == "txn"
+                || vocabulary::has_no_argument(function)
+                    && operation.has_call()
+                    && value.is_some_and(|value| value.ends_with(" nil]") && value != "[nil nil]")
+        });
         let is_write = |operation: &&Operation<'_>| {
             matches!(operation.first.function, "write" | "put" | "add" | "append")
         };
         let mut written =
             operations.iter().filter(is_write).filter_map(|write| write.cell(fields, Role::Value)).peekable();
-        values.is_keyed = !fields.has(Role::Key)
+        values.is_keyed = (!fields.has(Role::Key) || values.is_inside_key())
             && written.peek().is_some()
             && written.all(|value| values.pair(value).is_some());
         let is_read = |operation: &&Operation<'_>| {
@@ -86,8 +115,44 @@ impl<'f> Values<'f> {
             notes.guesses.push(format!("reads have both a value and a different {path:?}, and the value counts: add {result} or {ignore}"));
         }
         values.note_results_of_changes(operations, notes);
-        values.guess_absent(operations, notes);
+        values.guess_absent(operations, mapping, notes);
+        if mapping.unwraps == Some(true) {
+            values.unwrapped = values.wrapped(operations);
+        }
         Ok(values)
+    }
+
+    fn as_mapped(fields: &'f Fields<'f>, mapping: &Mapping) -> Values<'f> {
+        let mut kinds = mapping.kinds.clone();
+        let is_type = |name: &str| {
+            fields.sheet.rows.iter().any(|row| fields.cell(row, Role::Type).map(word) == Some(name))
+        };
+        kinds.retain(|name, _| !is_type(name));
+        Values {
+            fields,
+            is_keyed: false,
+            name_objects: false,
+            absent: mapping.absent.iter().cloned().collect(),
+            error_texts: mapping.error_texts.clone().unwrap_or_default(),
+            absent_errors: Vec::new(),
+            unwrapped: FxHashMap::default(),
+            kinds,
+        }
+    }
+
+    /// Whether the user named a key, inside of which values name objects.
+    pub fn is_inside_key(&self) -> bool {
+        self.name_objects && self.fields.is_given(Role::Key)
+    }
+
+    /// Returns the object that the argument of an operation names.
+    pub fn named_object(&self, operation: &Operation<'_>) -> Option<String> {
+        self.items(&self.argument(operation).filter(|_| self.is_keyed)?)?.into_iter().next()
+    }
+
+    /// Returns what the result of a change says about its outcome.
+    pub fn said(&self, result: &str) -> Option<Kind> {
+        self.kinds.get(word(result)).copied().or_else(|| vocabulary::kind(word(result)))
     }
 
     fn note_results_of_changes(&self, operations: &[Operation<'_>], notes: &mut Notes) {
@@ -96,7 +161,7 @@ impl<'f> Values<'f> {
             notes.warnings.push(format!("{unclear} changes have a result that does not say whether they succeeded, and count as unknown"));
         }
         let is_unchecked = |operation: &&Operation<'_>| {
-            let is_data = |result: &str| vocabulary::kind(word(result)).is_none() && result != "0";
+            let is_data = |result: &str| self.said(result).is_none() && result != "0";
             let is_lock = matches!(operation.first.function, "acquire" | "lock" | "");
             !is_lock && self.kind(operation) == Kind::Ok && self.verdict(operation).is_some_and(is_data)
         };
@@ -123,40 +188,93 @@ impl<'f> Values<'f> {
         let read = operations.iter().filter(is_read).filter_map(|read| Some(self.bare(&self.result(read)?)));
         let mut words: Vec<String> = read.filter(suits).collect();
         if !words.is_empty() {
-            let written = |change: &Operation<'_>| {
-                let value = self.bare(&self.argument(change)?);
-                let swap = (change.first.function == "cas").then(|| self.pair(&value)).flatten();
-                Some(swap.map_or(value, |[_, new]| word(&new).to_owned()))
-            };
-            let changes =
-                operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
-            let mut known: FxHashSet<String> = changes.filter_map(written).collect();
+            let mut known: FxHashSet<String> =
+                self.written(operations).map(|value| word(&value).to_owned()).collect();
             words.retain(|word| known.insert(word.clone()));
         }
         words
     }
 
+    /// Returns the values that changes may have written.
+    fn written(&self, operations: &[Operation<'_>]) -> impl Iterator<Item = String> {
+        let changes = operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
+        changes.filter_map(|change| {
+            let second = |cell: String, is_pair: bool| {
+                is_pair.then(|| self.pair(&cell)).flatten().map_or(cell, |[_, second]| second)
+            };
+            Some(second(
+                second(self.argument(change)?.into_owned(), self.is_keyed),
+                change.first.function == "cas",
+            ))
+        })
+    }
+
+    /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with that value.
+    pub fn wrapped(&self, operations: &[Operation<'_>]) -> FxHashMap<String, String> {
+        let is_collection =
+            |operation: &Operation<'_>| matches!(operation.first.function, "add" | "append" | "broadcast");
+        let words = self.unwritten(operations, |word| innermost(word) != word);
+        if words.is_empty() || operations.iter().any(is_collection) {
+            return FxHashMap::default();
+        }
+        let written: FxHashMap<String, String> =
+            self.written(operations).map(|value| (word(&value).to_owned(), value)).collect();
+        words
+            .into_iter()
+            .filter_map(|word| Some((word.clone(), written.get(innermost(&word))?.clone())))
+            .collect()
+    }
+
+    /// Returns the error of a read whose type leaves its outcome to the error.
+    fn error_of_read<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
+        let done = operation.done.filter(|done| matches!(done.kind, Kind::Return | Kind::Refused))?;
+        let error = self.fields.cell(done.row, Role::Error).filter(|error| is_error(error))?;
+        matches!(operation.first.function, "read" | "get" | "dequeue").then(|| word(error))
+    }
+
+    /// Whether this is a read whose error says that the object does not exist.
+    fn found_nothing(&self, operation: &Operation<'_>) -> bool {
+        self.error_of_read(operation).is_some_and(|error| self.absent.contains(error))
+    }
+
     /// Takes words such as `null` and `NOT_FOUND` for nil, unless they are also written.
-    fn guess_absent(&mut self, operations: &[Operation<'_>], notes: &mut Notes) {
+    fn guess_absent(&mut self, operations: &[Operation<'_>], mapping: &Mapping, notes: &mut Notes) {
         let is_new = |word: &String| {
             vocabulary::means_absent(word) && !self.absent.contains(word) && !(self.is_keyed && word == "nil")
         };
-        let words = self.unwritten(operations, is_new);
-        notes.entries.extend(words.iter().map(|word| format!("nil={}", quoted(word))));
+        let mut words: BTreeSet<String> = self.unwritten(operations, is_new).into_iter().collect();
+        if mapping.absent.is_empty() {
+            let errors: BTreeSet<&str> =
+                operations.iter().filter_map(|read| self.error_of_read(read)).collect();
+            self.absent_errors = errors
+                .into_iter()
+                .filter(|error| vocabulary::means_absent(error))
+                .map(str::to_owned)
+                .collect();
+            words.extend(self.absent_errors.clone());
+        }
+        notes.entries.extend(words.iter().take(SHOWN_WORDS).map(|word| format!("nil={}", quoted(word))));
         self.absent.extend(words);
     }
 
-    /// Returns a result with nil in place of a word for it.
-    fn without_absent<'c>(&self, result: Cow<'c, str>) -> Cell<'c> {
-        if self.absent.is_empty() || !self.absent.contains(&self.bare(&result)) {
+    /// Returns a result in the notation of writes, and with nil in place of a word for it.
+    fn as_written<'c>(&self, result: Cow<'c, str>) -> Cell<'c> {
+        if self.absent.is_empty() && self.unwrapped.is_empty() {
             return Some(result);
         }
-        let [key, _] = self.pair(&result).filter(|_| self.is_keyed)?;
-        Some(format!("[{key} nil]").into())
+        let word = self.bare(&result);
+        let value = self.unwrapped.get(&word);
+        if value.is_none() && !self.absent.contains(&word) {
+            return Some(result);
+        }
+        match self.pair(&result).filter(|_| self.is_keyed) {
+            Some([key, _]) => Some(format!("[{key} {}]", value.map_or("nil", String::as_str)).into()),
+            None => value.cloned().map(Cow::Owned),
+        }
     }
 
-    /// Returns the two items of a cell, if it is a pair.
-    fn pair(&self, cell: &str) -> Option<[String; 2]> {
+    /// Returns the items of a cell, if it is a list.
+    pub fn items(&self, cell: &str) -> Option<Vec<String>> {
         let mut tape = Tape::default();
         cell.starts_with('[').then(|| tape.parse_form(cell.as_bytes(), self.fields.sheet.syntax).ok())??;
         let text = |at| {
@@ -164,7 +282,11 @@ impl<'f> Values<'f> {
             tape.write(at, &mut text, &|_, _| None);
             String::from_utf8_lossy(&text).into_owned()
         };
-        tape.pair(tape.root()).map(|(first, second)| [text(first), text(second)])
+        Some(tape.inside(tape.root()).map(text).collect())
+    }
+
+    fn pair(&self, cell: &str) -> Option<[String; 2]> {
+        self.items(cell)?.try_into().ok()
     }
 
     /// Returns the object that the argument of a read names: `[key nil]`, or the key alone if writes have pairs.
@@ -226,7 +348,7 @@ impl<'f> Values<'f> {
         let is_argument =
             !operation.has_call() && self.fields.has(Role::Result) && operation.first.function != "txn";
         let result = match cell(Role::Result) {
-            _ if is_missing => None,
+            _ if is_missing || self.found_nothing(operation) => None,
             Some(result) if self.fields.is_given(Role::Result) || self.returned(operation).is_none() => {
                 Some(result)
             }
@@ -249,7 +371,7 @@ impl<'f> Values<'f> {
     }
 
     /// Returns the result of a change, which says at most whether it succeeded.
-    fn verdict<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
+    pub fn verdict<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
         let result = self.fields.cell(operation.done?.row, Role::Result)?;
         let is_echo =
             || operation.cell(self.fields, Role::Value) == Some(result) && operation.first.function != "cas";
@@ -261,7 +383,7 @@ impl<'f> Values<'f> {
     fn has_unclear_result(&self, operation: &Operation<'_>) -> bool {
         let is_unclear = |result: &str| {
             let is_word = result.starts_with(['"', ':']);
-            vocabulary::kind(word(result)).is_none() && (is_word || operation.first.function == "cas")
+            self.said(result).is_none() && (is_word || operation.first.function == "cas")
         };
         operation.done.is_some_and(|done| done.kind == Kind::Return)
             && self.verdict(operation).is_some_and(is_unclear)
@@ -282,9 +404,10 @@ impl<'f> Values<'f> {
     pub fn kind(&self, operation: &Operation<'_>) -> Kind {
         let Some(done) = operation.done else { return Kind::Info };
         let has_error = self.fields.cell(done.row, Role::Error).is_some_and(is_error);
-        let said = self.verdict(operation).and_then(|result| vocabulary::kind(word(result)));
+        let said = self.verdict(operation).and_then(|result| self.said(result));
         let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(|found| word(found) == "false");
         let kind = match (done.kind, said) {
+            _ if self.found_nothing(operation) => Kind::Ok,
             (Kind::Ok | Kind::Return, _) if self.has_error_text(operation) => Kind::Info,
             (Kind::Return | Kind::Refused, _) if has_error => Kind::Info,
             (Kind::Return, _) if self.has_unclear_result(operation) => Kind::Info,
@@ -313,10 +436,14 @@ impl<'f> Values<'f> {
         let value = cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed);
         match self.kind(operation) {
             Kind::Ok if vocabulary::has_result(function) => {
-                ("ok", self.result(operation).and_then(|result| self.without_absent(result)))
+                ("ok", self.result(operation).and_then(|result| self.as_written(result)))
             }
             Kind::Ok if matches!(function, "acquire" | "lock") => {
-                ("ok", cell(Role::Result).map(Cow::Borrowed).or(value))
+                let is_flag = |result: &str| {
+                    self.kinds.contains_key(result) || !self.kinds.is_empty() && matches!(result, "0" | "1")
+                };
+                let token = cell(Role::Result).filter(|result| !is_flag(word(result)));
+                ("ok", token.map(Cow::Borrowed).or(value))
             }
             Kind::Ok => ("ok", value),
             Kind::Fail => ("fail", value),

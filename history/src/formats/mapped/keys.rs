@@ -1,0 +1,42 @@
+//! Composes the name of an operation's object, which may have parts in several fields and in its value.
+
+use super::super::vocabulary::Role;
+use super::sheet::word;
+use super::timeline::Operation;
+use super::values::{Cell, Values};
+
+/// Returns one string for the parts of a name.
+fn join<'p>(parts: impl Iterator<Item = Option<&'p str>>) -> String {
+    let parts: Vec<String> = parts.map(|part| part.map_or("nil", word).replace('+', "%2B")).collect();
+    serde_json::Value::from(parts.join("+")).to_string()
+}
+
+/// Returns the key that the fields of an operation give.
+pub(super) fn key<'c>(values: &Values<'_>, operation: &Operation<'c>) -> Cell<'c> {
+    match values.fields.key_parts() {
+        [] | [_] => operation.cell(values.fields, Role::Key).map(Into::into),
+        parts => Some(join(parts.iter().map(|part| operation.field(*part))).into()),
+    }
+}
+
+/// Returns the key and the value of a record. If values name objects themselves, the key becomes a part of those names.
+pub(super) fn place<'c>(
+    values: &Values<'_>,
+    operation: &Operation<'c>,
+    value: Cell<'c>,
+) -> (Cell<'c>, Cell<'c>) {
+    let key = key(values, operation);
+    if !values.is_inside_key() {
+        return (key, value);
+    }
+    let inside = |value: &str| {
+        if value.starts_with("[[") {
+            return Some(format!("[{} {value}]", key.as_deref().unwrap_or("nil")));
+        }
+        let mut items = values.items(value)?;
+        let name = items.first_mut()?;
+        *name = join([key.as_deref(), Some(name.as_str())].into_iter());
+        Some(format!("[{}]", items.join(" ")))
+    };
+    (None, value.map(|value| inside(&value).map_or(value, Into::into)))
+}
