@@ -88,12 +88,7 @@ fn usual(ms: u128, swarm: bool) -> Option<u128> {
 
 /// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.
 pub fn quote_for_shell(words: &[String]) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_=+./,:@%".contains(c);
-    let quoted = |word: &String| match !word.is_empty() && word.chars().all(plain) {
-        true => word.clone(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    };
-    words.iter().map(quoted).collect::<Vec<_>>().join(" ")
+    words.iter().map(|word| history::typed::shell_word(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// The words of a command line.

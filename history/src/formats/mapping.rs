@@ -130,9 +130,7 @@ fn unquoted(text: &str) -> &str {
 
 /// Returns `--map` with these entries, as it is typed in a shell.
 pub(super) fn option(entries: &[String]) -> String {
-    let entries = entries.join(",");
-    let is_plain = entries.chars().all(|c| c.is_alphanumeric() || "=,._-/@+".contains(c));
-    if is_plain { format!("--map {entries}") } else { format!("--map '{}'", entries.replace('\'', "'\\''")) }
+    format!("--map {}", crate::typed::shell_word(&entries.join(",")))
 }
 
 /// Returns a name of the file as it is written in an entry.

@@ -9,7 +9,7 @@
 
 use crate::AgentArgs;
 use crate::node::LOG;
-use crate::resource_limit::{self, stat_fields};
+use crate::resource_limit;
 use crate::{disk, service, systemd};
 use linux::process::{self, Process};
 use nix::errno::Errno;
@@ -138,11 +138,5 @@ fn kill_orphans() -> Result<(), String> {
 
 /// Returns the children of this process that have not ended.
 fn children() -> Vec<Pid> {
-    const PARENT: usize = 4 - 3;
-    let ours = std::process::id().to_string();
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let child = |pid: &String| stat_fields(pid).is_some_and(|all| all.get(PARENT) == Some(&ours));
-    let numbers = pids.filter(child).filter_map(|pid| pid.parse::<u32>().ok());
-    numbers.filter(|pid| Process::of(*pid).is_some()).map(|pid| Pid::from_raw(pid.cast_signed())).collect()
+    process::children(std::process::id()).iter().map(|child| Pid::from_raw(child.pid.cast_signed())).collect()
 }

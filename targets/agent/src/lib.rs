@@ -14,6 +14,7 @@ mod disk;
 mod earlier_runs;
 mod guard;
 mod node;
+mod node_faults;
 mod packet_faults;
 mod parent_death;
 mod probe;
@@ -29,6 +30,8 @@ pub use clock::{ClocksBeforeAfter, ProcessClocks};
 pub use data::DataDirectory;
 pub use disk::Disk;
 pub use earlier_runs::is_run_directory;
+pub use node_faults::NodeFaults;
+pub use resource_limit::Group;
 
 use std::process::ExitCode;
 

@@ -1,17 +1,15 @@
 //! Executes the controller's requests.
 
-use crate::clock::ProcessClocks;
-use crate::data::DataDirectory;
-use crate::disk::{self, Disk};
+use crate::disk;
 use crate::node::Node;
+use crate::node_faults::NodeFaults;
 use crate::packet_faults::PacketFaults;
 use crate::protocol::{Answer, ProcessExit, ProcessState, Request};
-use crate::resource_limit::{self, ResourceLimit};
+use crate::resource_limit::{self, Group};
 use crate::{earlier_runs, probe, source_addresses};
 use linux::disk::DiskFaults;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Executes the requests of the controller, the process that runs the test and has started this agent. The handler owns the
 /// node and its clocks, disk and limits, so it can also remove all faults.
@@ -20,10 +18,7 @@ pub struct RequestHandler {
     own_program: PathBuf,
     node: Node,
     packets: PacketFaults,
-    clock: ProcessClocks,
-    disk: Disk,
-    data: DataDirectory,
-    limit: ResourceLimit,
+    faults: NodeFaults,
     home: PathBuf,
 }
 
@@ -36,11 +31,8 @@ impl RequestHandler {
     pub fn new(home: PathBuf, spared: &[IpAddr]) -> Result<RequestHandler, String> {
         let own_program = std::env::current_exe()
             .map_err(|why| format!("cannot determine the path of this program: {why}"))?;
-        let (disk, node) = (Disk::at(home.join("data")), Node::new(home.clone()));
-        let data = DataDirectory::at(home.join("data"));
-        let (packets, clock, limit) =
-            (PacketFaults::new(spared.to_vec()), ProcessClocks::default(), ResourceLimit::default());
-        Ok(RequestHandler { own_program, node, packets, clock, disk, data, limit, home })
+        let (node, packets) = (Node::new(home.clone()), PacketFaults::new(spared.to_vec()));
+        Ok(RequestHandler { own_program, node, packets, faults: NodeFaults::default(), home })
     }
 
     /// Executes a request, and returns its result.
@@ -59,12 +51,12 @@ impl RequestHandler {
             Request::Ready => self.node.read_ready_file().map(Answer::Ready),
             Request::Kill => {
                 // A frozen process cannot be killed.
-                let thawed = self.limit.thaw();
+                let thawed = self.faults.thaw();
                 // If only the removal of the control group failed, the node can be killed.
                 self.node.kill().map(Answer::Process).map_err(|why| thawed.err().unwrap_or(why))
             }
             Request::Terminate => {
-                self.limit.thaw()?;
+                self.faults.thaw()?;
                 self.node.terminate().map(Answer::Process)
             }
             Request::Pause => self.node.set_stopped(true).map(Answer::Process),
@@ -78,44 +70,32 @@ impl RequestHandler {
                 Ok(right.map_or_else(Answer::WrongSource, |()| Answer::Done))
             }
             Request::Counts => self.packets.counts().map(Answer::Counts),
-            Request::Wall => Ok(Answer::Wall(wall())),
-            Request::ChangeClock { pid, wall, monotonic } => {
-                let pid = self.node.check_pid(pid)?;
-                self.clock.change(pid, wall, monotonic).map(Answer::Clocks).map_err(|why| why.to_string())
-            }
-            Request::Restore => match self.clock.restore() {
-                None => Ok(Answer::Done),
-                Some(restored) => restored.map(Answer::Clocks).map_err(|why| why.to_string()),
-            },
-            Request::Mount => self.disk.mount().map(|()| Answer::Done),
-            Request::CutPower(tear) => self.disk.cut_power(tear).map(Answer::Lost),
-            Request::SetDiskFaults(faults) => self.disk.set_faults(faults).map(Answer::Disk),
-            Request::Disk => self.disk.counters().map(Answer::Disk),
-            Request::Copy => self.data.take_snapshot().map(|()| Answer::Done),
-            Request::Damage { damage, seed } => {
-                self.node.check_down()?;
-                self.disk.without_faults(|| self.data.corrupt(&damage, seed)).map(Answer::Damaged)
-            }
-            Request::RestoreData => {
-                self.node.check_down()?;
-                self.disk.without_faults(|| self.data.restore()).map(|()| Answer::Done)
-            }
+            Request::ChangeClock { pid, .. } => self.node.check_pid(pid).and_then(|_| self.fault(request)),
+            Request::Damage { .. } | Request::RestoreData => self.node.check_down().and_then(|()| self.fault(request)),
             Request::LimitResources { pid, limit } => {
                 self.node.check_pid(pid)?;
-                self.limit.apply(pid, limit).map(Answer::Pressure)
+                self.faults.limit(pid, limit, Group::New(resource_limit::name("node")?))
             }
-            Request::Pressure => self.limit.stats().map(Answer::Pressure),
-            Request::Release => self.limit.release().map(|()| Answer::Done),
             Request::Log(begin) => self.node.read_log(begin).map(|(text, next)| Answer::Log { text, next }),
             Request::Probe => Ok(Answer::Abilities(probe::abilities(&self.home))),
             Request::Wipe => self.wipe().map(|()| Answer::Done),
             Request::RemoveRuns => self.remove_runs().map(|()| Answer::Done),
+            _ => self.fault(request),
         }
     }
 
+    fn fault(&self, request: Request) -> Result<Answer, String> {
+        self.faults.run(request, &self.home.join("data"))
+    }
+
+    /// Unmounts the lossy disk, and those that killed agents have left.
+    fn unmount(&self) -> Result<(), String> {
+        self.faults.unmount().and(disk::unmount_leftovers(&self.home))
+    }
+
     fn wipe(&mut self) -> Result<(), String> {
-        self.limit.release().and(resource_limit::remove_leftover_groups())?;
-        self.disk.unmount()?;
+        self.fault(Request::Release).and(resource_limit::remove_leftover_groups())?;
+        self.unmount()?;
         self.node.wipe()
     }
 
@@ -143,16 +123,10 @@ impl RequestHandler {
     pub fn repair(&mut self) -> Result<(), String> {
         self.packets.remove_all();
         // A frozen process cannot be killed.
-        let released = self.limit.release();
+        let released = self.fault(Request::Release);
         // A process that waits for a slow disk cannot exit. Without a lossy disk this fails, and nothing is to be done.
-        let _repaired = self.disk.set_faults(DiskFaults::default());
-        let (killed, unmounted) = (self.node.kill().map(|_| ()), self.disk.unmount());
+        let _repaired = self.fault(Request::SetDiskFaults(DiskFaults::default()));
+        let (killed, unmounted) = (self.node.kill().map(|_| ()), self.unmount());
         released.and(killed).and(unmounted)
     }
-}
-
-/// Returns the time of day on this machine, in nanoseconds since 1970.
-fn wall() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }

@@ -4,7 +4,7 @@
 //! leftover when its agent has ended, and hosts that share a hierarchy of control groups, as containers do, do not
 //! remove each other's groups.
 
-use linux::cgroup::{self, AppliedLimit, CgroupStats, Limit};
+use linux::cgroup::{self, AppliedLimit, CgroupError, CgroupStats, Limit, SavedSettings};
 use linux::process::{self, Process, pid_namespace};
 use std::fs;
 use std::path::Path;
@@ -15,6 +15,14 @@ use std::time::{Duration, Instant};
 const PREFIX: &str = "tribunal-agent-";
 /// How long a thawed process may take to end if it was killed while it was frozen.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The control group in which a limit is set.
+pub enum Group<'a> {
+    /// A new one with this name.
+    New(String),
+    /// That of the node's container. The function first gets its settings, to check them or to record how to restore them.
+    Existing(&'a dyn Fn(&SavedSettings) -> Result<(), CgroupError>),
+}
 
 /// The current limit on the processor time or memory of the node's processes, or their freeze: none at first, and at most one
 /// at a time. It is removed with its control group when this is dropped.
@@ -29,16 +37,15 @@ impl ResourceLimit {
     ///
     /// # Errors
     /// If the kernel refuses. Then there is no limit.
-    pub fn apply(&mut self, pid: u32, limit: Limit) -> Result<CgroupStats, String> {
+    pub fn apply(&mut self, pid: u32, limit: Limit, group: Group<'_>) -> Result<CgroupStats, String> {
         self.release()?;
-        let applied =
-            AppliedLimit::in_new_group(&name("node")?, &node_processes(pid), limit).and_then(|limit| {
-                // Processes that were started during the first call are found by the next.
-                limit.add_processes(&node_processes(pid))?;
-                let stats = limit.stats()?;
-                Ok((limit, stats))
-            });
-        let (limit, stats) = applied.map_err(|why| why.to_string())?;
+        let applied = match group {
+            Group::Existing(note) => AppliedLimit::in_existing_group(pid, limit, note),
+            // Processes that were started during the first listing are found by the second.
+            Group::New(name) => AppliedLimit::in_new_group(&name, &node_processes(pid), limit)
+                .and_then(|limit| limit.add_processes(&node_processes(pid)).map(|()| limit)),
+        };
+        let (stats, limit) = applied.and_then(|limit| Ok((limit.stats()?, limit))).map_err(|why| why.to_string())?;
         self.limit = Some(limit);
         Ok(stats)
     }
@@ -104,7 +111,7 @@ fn remove_group(group: &Path) -> Result<(), String> {
 }
 
 /// Returns the name of a control group of this agent.
-fn name(of: &str) -> Result<String, String> {
+pub fn name(of: &str) -> Result<String, String> {
     let process = Process::of(std::process::id());
     let Process { pid, birth } = process.ok_or("/proc does not show when this process was started")?;
     Ok(format!("{PREFIX}{}-{pid}-{birth}-{of}", pid_namespace()))
@@ -120,27 +127,10 @@ fn is_leftover(group: &Path) -> bool {
     at == pid_namespace() && u32::try_from(pid).is_ok_and(|pid| Process { pid, birth }.is_gone())
 }
 
-/// Returns the pids of a node's process, its descendants and the process group that it leads, itself first. Some descendants,
-/// such as those of PostgreSQL, have process groups of their own.
+/// Returns the pids of a node's process, its descendants and the process group that it leads, itself first.
 fn node_processes(leader: u32) -> Vec<u32> {
-    const GROUP: usize = 5 - 3;
-    let mut found = vec![leader];
-    found.extend(process::tree(leader).iter().skip(1).map(|process| process.pid));
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let ours = |pid: &String| stat_fields(pid).is_some_and(|all| all.get(GROUP) == Some(&leader.to_string()));
-    let numbers = pids.filter(ours).filter_map(|pid| pid.parse::<u32>().ok());
-    let others: Vec<u32> = numbers.filter(|pid| !found.contains(pid)).collect();
-    found.extend(others);
-    found
-}
-
-/// Returns the fields of `/proc/PID/stat` (proc(5)) without the first two, the pid and the name: field `n` has the index
-/// `n - 3`. `None` if `pid`, a decimal number, is not that of a process.
-pub fn stat_fields(pid: &str) -> Option<Vec<String>> {
-    let number: u32 = pid.parse().ok()?;
-    let stat = fs::read_to_string(format!("/proc/{number}/stat")).ok()?;
-    Some(stat.rsplit_once(')')?.1.split_whitespace().map(str::to_owned).collect())
+    let others = process::tree_and_group(leader).into_iter().skip(1).map(|process| process.pid);
+    [leader].into_iter().chain(others).collect()
 }
 
 #[cfg(test)]
@@ -171,21 +161,21 @@ mod tests {
         while node_processes(child.id()).len() < 2 {
             sleep(Duration::from_millis(2));
         }
-        let mut limit = ResourceLimit::default();
-        assert!(limit.apply(child.id(), Limit::Freeze).unwrap().frozen);
-        let group = cgroup::find(&name("node").unwrap()).remove(0);
-        let members = fs::read_to_string(group.join("cgroup.procs")).unwrap();
+        let (mut limit, group) = (ResourceLimit::default(), || Group::New(name("node").unwrap()));
+        assert!(limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen);
+        let path = cgroup::find(&name("node").unwrap()).remove(0);
+        let members = fs::read_to_string(path.join("cgroup.procs")).unwrap();
         assert_eq!(members.lines().count(), 2, "its child as well: {members}");
         limit.thaw().unwrap();
         assert!(limit.stats().is_err());
-        let before = limit.apply(child.id(), Limit::Cpu { permille: 10 }).unwrap().throttled;
+        let before = limit.apply(child.id(), Limit::Cpu { permille: 10 }, group()).unwrap().throttled;
         let deadline = Instant::now() + Duration::from_secs(10);
         while limit.stats().unwrap().throttled == before && Instant::now() < deadline {
             sleep(Duration::from_millis(10));
         }
         assert!(limit.stats().unwrap().throttled > before);
         limit.release().unwrap();
-        assert!(!group.exists() && cgroup::find(&name("node").unwrap()).is_empty());
+        assert!(!path.exists() && cgroup::find(&name("node").unwrap()).is_empty());
         process::signal_all(child.id(), nix::sys::signal::Signal::SIGKILL as i32).unwrap();
         child.wait().unwrap();
     }

@@ -2,7 +2,7 @@
 //!
 //! Network namespaces, nftables, links that lose or delay packets, changed clocks, disks that lose unsynced data, and
 //! control groups. All of it uses system calls alone; only the disks of an ordinary user need another program,
-//! `fusermount3`. The crate has no notion of clusters or histories and could be published on its own.
+//! `fusermount3`. The crate has no notion of clusters.
 //!
 //! This is the only crate with `unsafe` code: one small module per purpose, each block with the reason why it is
 //! sound.
@@ -10,12 +10,12 @@
 pub mod cgroup;
 pub mod clock;
 pub mod disk;
+pub mod elf;
 pub mod log_file;
 pub mod net;
 pub mod pidfd;
 pub mod preemption;
 pub mod process;
-mod rng;
 pub mod scheduling;
 pub mod sync_counter;
 pub mod terminal;

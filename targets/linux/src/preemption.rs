@@ -199,10 +199,7 @@ mod tests {
             let text = std::fs::read_to_string(format!("/proc/{}/schedstat", process.pid)).unwrap();
             text.split(' ').next().unwrap().parse::<u64>().unwrap()
         };
-        let is_stopped = || {
-            let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.pid)).unwrap();
-            stat.rsplit_once(") ").is_some_and(|(_, fields)| fields.starts_with('t'))
-        };
+        let is_stopped = || crate::process::state(process.pid) == Some('t');
         let held = std::thread::spawn(move || hold(process, process.pid, Duration::from_secs(1)));
         while !is_stopped() {
             assert!(!held.is_finished(), "it was never stopped: {:?}", held.join());

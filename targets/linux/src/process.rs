@@ -119,17 +119,32 @@ fn states(pid: u32) -> Vec<char> {
     stats.map(|stat| stat.state).filter(|state| !has_ended(*state)).collect()
 }
 
-/// Returns a process, its descendants, and the process group that it leads.
-fn tree_and_group(pid: u32) -> Vec<Process> {
+/// Returns the children of a process that have not ended.
+pub fn children(pid: u32) -> Vec<Process> {
+    let children = all().into_iter().filter(|(_, stat)| stat.parent == pid);
+    children.filter_map(|(child, _)| Process::of(child)).collect()
+}
+
+/// Returns the kernel's letter for the state of a process or thread; `None` if there is none with this id.
+pub(crate) fn state(id: u32) -> Option<char> {
+    Some(Stat::of(id)?.state)
+}
+
+fn all() -> BTreeMap<u32, Stat> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let numbers = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
+    numbers.filter_map(|number| Some((number, Stat::of(number)?))).collect()
+}
+
+/// Returns a process (first), its descendants, and the process group that it leads.
+pub fn tree_and_group(pid: u32) -> Vec<Process> {
     gather(pid, |stat| stat.group == pid)
 }
 
 /// Returns a process (first), every process that `belongs`, and the descendants of all of these, with the control groups
 /// for which they stand.
 fn gather(pid: u32, belongs: impl Fn(&Stat) -> bool) -> Vec<Process> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let numbers = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let all: BTreeMap<u32, Stat> = numbers.filter_map(|number| Some((number, Stat::of(number)?))).collect();
+    let all = all();
     if !all.contains_key(&pid) {
         return Vec::new();
     }

@@ -1,7 +1,8 @@
 //! The interfaces of the platforms that nodes run on, and of the hosts of one cluster.
 
 use crate::network::Network;
-use crate::node_control::{LocalControl, NodeControl};
+use crate::local_control::LocalControl;
+use crate::node_control::NodeControl;
 use crate::process;
 use crate::proxy::Proxy;
 use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports};

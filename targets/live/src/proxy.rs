@@ -163,14 +163,14 @@ impl Sink for Receiver {
 /// Carries one direction until its source has ended and everything was delivered. The end of the source is not delivered
 /// either while a fault holds everything back: the receiver would notice the end of a process that it cannot reach.
 async fn carry(mut source: MessageReader, mut sink: impl Sink, link: Arc<ProxiedLink>) -> io::Result<()> {
-    let (mut queue, mut changes, mut ended) = (TransitQueue::default(), link.watch(), false);
+    let (mut queue, mut changes, mut ended) = (TransitQueue::new(&link), link.watch(), false);
     let (mut batch, mut bytes) = (Vec::new(), Vec::new());
     loop {
         batch.extend(std::iter::from_fn(|| queue.take_due(tokio::time::Instant::now(), &link)));
         if !batch.is_empty() {
             bytes.clear();
             batch.iter().for_each(|message: &Bytes| bytes.extend_from_slice(message));
-            sink.write(&bytes).await.inspect_err(|_| link.undelivered(&batch))?;
+            sink.write(&bytes).await?;
             batch.clear();
         }
         let condition = link.condition();

@@ -1,11 +1,10 @@
 //! The control of imaginary nodes, for tests of repairs that fail.
 
 use crate::node_control::NodeControl;
-use agent::ClocksBeforeAfter;
-use history::{FileCorruption, NodeId};
-use linux::cgroup::{CgroupStats, Limit};
-use linux::clock::{ClockChange, ClockShifts, Shift};
-use linux::disk::{DiskCounters, DiskFaults, PowerCutLosses};
+use crate::transport::Transport;
+use agent::protocol::{Answer, Request};
+use history::NodeId;
+use linux::clock::{ClockShifts, Shift};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::io;
@@ -42,74 +41,22 @@ const TRUE_CLOCKS: ClockShifts = {
     ClockShifts { wall: shift, monotonic: shift }
 };
 
-impl NodeControl for RefusingControl {
-    fn signal(&self, _: NodeId, _: Pid, _: Signal) -> io::Result<()> {
+impl Transport for RefusingControl {
+    fn request(&self, _: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
+        self.answer(match request {
+            Request::ChangeClock { .. } | Request::Restore => Answer::Clocks((TRUE_CLOCKS, TRUE_CLOCKS)),
+            Request::SetDiskFaults(_) => Answer::Disk(Default::default()),
+            Request::Damage { .. } => Answer::Damaged("corrupted".to_owned()),
+            Request::LimitResources { .. } => Answer::Pressure(Default::default()),
+            _ => Answer::Done,
+        })
+    }
+
+    fn send_signal(&self, _: NodeId, _: Pid, _: Signal) -> io::Result<()> {
         self.answer(()).map_err(io::Error::other)
     }
 
-    fn is_stopped(&self, _: NodeId, _: Pid) -> Option<bool> {
+    fn has_stopped(&self, _: NodeId, _: Pid) -> Option<bool> {
         None
-    }
-
-    fn wall_clock(&self, _: NodeId) -> Result<i64, String> {
-        self.answer(0)
-    }
-
-    fn change_clocks(
-        &self,
-        _: NodeId,
-        _: Pid,
-        _: ClockChange,
-        _: ClockChange,
-    ) -> Result<ClocksBeforeAfter, String> {
-        self.answer((TRUE_CLOCKS, TRUE_CLOCKS))
-    }
-
-    fn restore_clocks(&self, _: NodeId) -> Option<Result<ClocksBeforeAfter, String>> {
-        Some(self.answer((TRUE_CLOCKS, TRUE_CLOCKS)))
-    }
-
-    fn mount_disk(&self, _: NodeId, _: &Path) -> Result<(), String> {
-        self.answer(())
-    }
-
-    fn cut_power(&self, _: NodeId, _: Option<u64>) -> Result<PowerCutLosses, String> {
-        self.answer(PowerCutLosses::default())
-    }
-
-    fn set_disk_faults(&self, _: NodeId, _: DiskFaults) -> Result<DiskCounters, String> {
-        self.answer(DiskCounters::default())
-    }
-
-    fn disk_counters(&self, _: NodeId) -> Result<DiskCounters, String> {
-        self.answer(DiskCounters::default())
-    }
-
-    fn copy_data(&self, _: NodeId, _: &Path) -> Result<(), String> {
-        self.answer(())
-    }
-
-    fn corrupt_data(&self, _: NodeId, _: &Path, _: &FileCorruption, _: u64) -> Result<String, String> {
-        self.answer("corrupted".to_owned())
-    }
-
-    fn restore_data(&self, _: NodeId, _: &Path) -> Result<(), String> {
-        self.answer(())
-    }
-
-    fn limit_resource(&self, _: NodeId, _: Pid, _: Limit) -> Result<CgroupStats, String> {
-        self.answer(CgroupStats::default())
-    }
-
-    fn limit_stats(&self, _: NodeId) -> Result<CgroupStats, String> {
-        self.answer(CgroupStats::default())
-    }
-
-    fn remove_limit(&self, _: NodeId) -> Result<(), String> {
-        self.answer(())
-    }
-
-    fn unmount_disks(&self) -> Vec<String> {
-        Vec::new()
     }
 }

@@ -6,7 +6,6 @@ use history::{NodeId, Pressure};
 use linux::cgroup::{self, CgroupError, CgroupStats, Limit};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -108,7 +107,7 @@ impl ResourceLimits {
 /// # Errors
 /// If they cannot: why, and what to do about it.
 pub fn check_support() -> Result<(), String> {
-    let probe = group_name("probe").map_err(|why| why.to_string())?;
+    let probe = RunId::group_name("probe")?;
     [Pressure::Cpu { permille: 100 }, Pressure::Memory { spare_kib: 1 << 20 }, Pressure::Freeze]
         .into_iter()
         .try_for_each(|pressure| cgroup::check_support(&probe, limit(pressure)))
@@ -133,17 +132,6 @@ pub fn remove_groups(of: impl Fn(RunId) -> bool) -> Vec<Result<PathBuf, CgroupEr
     };
     let groups = cgroup::find(crate::docker::LABEL).into_iter().filter(selected);
     groups.map(|group| cgroup::remove_group(&group).map(|()| group)).collect()
-}
-
-/// Returns a unique name for a new control group. It identifies the run and ends with `of`, such as a node's id.
-///
-/// # Errors
-/// If `/proc` is not mounted.
-pub fn group_name(of: impl Display) -> Result<String, CgroupError> {
-    let run = RunId::new();
-    let run =
-        run.map_err(|source| CgroupError { doing: "choose a name for a control group".to_owned(), source })?;
-    Ok(run.object_name(of))
 }
 
 fn limit(pressure: Pressure) -> Limit {

@@ -4,11 +4,11 @@
 //! messages and those in transit. A stream that cannot be split into messages would be garbled by losses. There a cut
 //! holds the bytes back, and they arrive after the repair, as TCP would retransmit them after a partition.
 
-use crate::link::{LinkCondition, ProxiedLink, TrafficState};
+use crate::link::{LinkCondition, LinkCounts, ProxiedLink};
 use bytes::Bytes;
 use cluster::Framing;
 use history::LinkFault;
-use std::collections::VecDeque;
+use linux::net::{Frame, ImpairedLink, Impairment};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -16,141 +16,105 @@ use tokio::time::Instant;
 const MAX_MESSAGES: usize = 1 << 16;
 /// The same limit for chunks of a stream that cannot be split into messages.
 const MAX_CHUNKS: usize = 64;
-/// How long a message waits for the next one to overtake it.
-const REORDER_DELAY: Duration = Duration::from_millis(50);
+/// A time by which all messages in transit are due.
+const END_OF_DELAYS: Duration = Duration::from_secs(1 << 32);
 
-/// The messages in transit on one connection in one direction, in the order in which they will arrive.
-#[derive(Debug, Default)]
-pub struct TransitQueue {
-    queue: VecDeque<(Instant, Bytes)>,
-    /// A message that the next one will overtake, and until when it waits for that.
-    to_reorder: Option<(Instant, Bytes)>,
-    /// When the bandwidth limit lets the next byte through.
-    free_at: Option<Instant>,
+/// A message; `None` if it is corrupted, so that the receiver would discard it because of its checksum.
+#[derive(Debug)]
+struct Message(Option<Bytes>);
+
+impl Frame for Message {
+    const MAX_IN_TRANSIT: usize = usize::MAX;
+
+    fn length(&self) -> usize {
+        self.0.as_ref().map_or(0, Bytes::len)
+    }
+
+    fn header_length(&self) -> usize {
+        0
+    }
+
+    fn flip(&mut self, _: usize, _: u8) {
+        self.0 = None;
+    }
+
+    fn copy(&self) -> Message {
+        Message(self.0.clone())
+    }
 }
 
+/// The messages in transit on one connection in one direction, in the order in which they will arrive.
+#[derive(Debug)]
+pub struct TransitQueue(ImpairedLink<Message>);
+
 impl TransitQueue {
+    /// Creates the empty queue of a connection over `link`.
+    pub fn new(link: &ProxiedLink) -> TransitQueue {
+        TransitQueue(ImpairedLink::new(Impairment::default(), false, link.state().rng.bits()))
+    }
+
     /// Whether another message of `link` can be accepted. If not, the sender has to wait.
     pub fn has_room(&self, link: &ProxiedLink) -> bool {
         // Chunks that do not fit stay in the sender's socket buffer.
-        let limit = if link.framing() == Framing::Opaque { MAX_CHUNKS } else { MAX_MESSAGES };
-        self.queue.len() < limit
+        self.0.in_transit() < if link.framing() == Framing::Opaque { MAX_CHUNKS } else { MAX_MESSAGES }
     }
 
     /// Whether no message is in transit.
     pub fn is_empty(&self) -> bool {
-        self.queue.is_empty() && self.to_reorder.is_none()
+        self.0.in_transit() == 0
     }
 
     /// Accepts a message that the sender sent at the time `now`, and applies the faults of `link`, which may lose, delay
     /// or duplicate it.
     pub fn admit(&mut self, now: Instant, message: Bytes, link: &ProxiedLink) {
         let condition = link.condition();
-        let LinkCondition { cut, impairment } = condition;
-        let whole = link.framing() == Framing::LengthPrefixed;
-        let mut state = link.state();
-        if cut && whole {
-            state.counts.dropped += 1;
+        if self.follow(condition, link) {
+            link.state().counts.dropped += 1;
             return;
         }
-        if impairment == LinkFault::default() {
-            state.counts.held += u64::from(cut);
-            self.enqueue(now, message);
-            return;
-        }
-        state.counts.met += 1;
-        if whole && state.rng.permille(impairment.loss) {
-            state.counts.lost += 1;
-            return;
-        }
-        // A corrupted message fails its checksum, and the receiver discards it.
-        if whole && state.rng.permille(impairment.corrupt) {
-            state.counts.corrupted += 1;
-            return;
-        }
-        let due = self.due(now, message.len(), condition, &mut state);
-        if whole && state.rng.permille(impairment.duplicate) {
-            state.counts.duplicated += 1;
-            self.enqueue(due, message.clone());
-        }
-        if whole && self.to_reorder.is_none() && state.rng.permille(impairment.reorder) {
-            self.to_reorder = Some((due + REORDER_DELAY, message));
-            return;
-        }
-        self.enqueue(due, message);
-        if let Some((_, overtaken)) = self.to_reorder.take() {
-            state.counts.reordered += 1;
-            self.enqueue(due, overtaken);
-        }
+        self.0.counts = LinkCounts::default();
+        self.0.admit(now.into_std(), Message(Some(message)));
+        let met = u64::from(condition.impairment != LinkFault::default());
+        link.state().counts += LinkCounts { met, ..self.0.counts };
     }
 
     /// Removes and returns the next message to deliver to the receiver; `None` if none is due at the time `now`, or if a fault
     /// of `link` holds the messages back or has lost them.
     pub fn take_due(&mut self, now: Instant, link: &ProxiedLink) -> Option<Bytes> {
-        let LinkCondition { cut, impairment } = link.condition();
-        let mut state = link.state();
-        if cut && link.framing() == Framing::LengthPrefixed {
-            state.counts.dropped += (self.queue.len() + usize::from(self.to_reorder.is_some())) as u64;
-            self.queue.clear();
-            self.to_reorder = None;
-        }
-        if cut || impairment.hold {
-            return None;
-        }
-        let in_time = |due: Instant| due <= now || impairment == LinkFault::default();
-        if let Some((due, message)) = self.to_reorder.take_if(|(due, _)| in_time(*due)) {
-            self.enqueue(due, message);
-        }
-        self.queue.front().filter(|(due, _)| in_time(*due))?;
-        let (_, message) = self.queue.pop_front()?;
-        state.counts.passed += 1;
-        state.counts.bytes += message.len() as u64;
+        let condition = link.condition();
+        self.follow(condition, link);
+        let now = if condition.impairment == LinkFault::default() { now + END_OF_DELAYS } else { now };
+        let message = std::iter::from_fn(|| self.0.take_due(now.into_std())).find_map(|message| message.0)?;
+        link.state().counts += LinkCounts { passed: 1, bytes: message.len() as u64, ..LinkCounts::default() };
         Some(message)
     }
 
     /// Returns when the next message has to be delivered; `None` if there is no message, or a link in this condition
     /// holds all of them back.
     pub fn next_due(&self, condition: LinkCondition) -> Option<Instant> {
-        if condition.cut || condition.impairment.hold {
-            return None;
-        }
-        let waiting = self.queue.front().into_iter().chain(&self.to_reorder);
-        waiting.map(|(due, _)| *due).min()
+        let due = self.0.next_due().filter(|_| !condition.cut && !condition.impairment.hold);
+        due.map(Instant::from_std)
     }
 
-    fn enqueue(&mut self, due: Instant, message: Bytes) {
-        let last = self.queue.back().map_or(due, |(last, _)| *last);
-        self.queue.push_back((due.max(last), message));
-    }
-
-    fn due(
-        &mut self,
-        now: Instant,
-        length: usize,
-        LinkCondition { cut, impairment }: LinkCondition,
-        state: &mut TrafficState,
-    ) -> Instant {
-        let jitter = state.rng.below(u64::from(impairment.jitter_ms) * 1000 + 1);
-        let extra = Duration::from_millis(u64::from(impairment.delay_ms)) + Duration::from_micros(jitter);
-        let mut due = now + extra;
-        if impairment.bytes_per_second > 0 {
-            let sending = Duration::from_secs_f64(length as f64 / f64::from(impairment.bytes_per_second));
-            due = due.max(self.free_at.unwrap_or(due)) + sending;
-            self.free_at = Some(due);
+    /// Applies the condition of `link` as far as its stream allows. Returns whether it drops all messages.
+    fn follow(&mut self, LinkCondition { cut, impairment }: LinkCondition, link: &ProxiedLink) -> bool {
+        if link.framing() == Framing::Opaque {
+            let hold = impairment.hold || cut;
+            self.0.change(LinkFault { loss: 0, duplicate: 0, reorder: 0, corrupt: 0, hold, ..impairment }.into());
+            return false;
         }
-        if cut || impairment.hold {
-            state.counts.held += 1;
-        } else if due > now {
-            state.counts.delayed += 1;
+        if cut {
+            link.state().counts.dropped += self.0.in_transit() as u64;
         }
-        due
+        self.0.change(impairment.into());
+        self.0.set_cut(cut);
+        cut
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::link::LinkCounts;
     use history::Rng;
 
     struct Bench {
@@ -163,7 +127,7 @@ mod tests {
         fn new(framing: Framing, impairment: LinkFault) -> Bench {
             let link = ProxiedLink::new(framing, Rng::new(1));
             link.change(|condition| condition.impairment = impairment);
-            Bench { queue: TransitQueue::default(), link, begin: Instant::now() }
+            Bench { queue: TransitQueue::new(&link), link, begin: Instant::now() }
         }
 
         fn admit(&mut self, millis: u64, messages: std::ops::Range<u8>) {
@@ -221,30 +185,11 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_arrive_twice() {
-        let mut bench = framed(LinkFault { duplicate: 1000, ..LinkFault::default() });
+    fn corrupted_messages_are_discarded() {
+        let mut bench = framed(LinkFault { corrupt: 1000, ..LinkFault::default() });
         bench.admit(0, 0..3);
-        assert_eq!(bench.arrived(0), [0, 0, 1, 1, 2, 2]);
-        assert_eq!(bench.counts().duplicated, 3);
-    }
-
-    #[test]
-    fn a_message_is_overtaken_by_the_next_or_arrives_late() {
-        let mut bench = framed(LinkFault { reorder: 1000, ..LinkFault::default() });
-        bench.admit(0, 0..5);
-        assert_eq!(bench.arrived(0), [1, 0, 3, 2]);
-        assert_eq!(bench.counts().reordered, 2);
-        assert_eq!(bench.arrived(60), [4], "no later message could overtake it");
-        assert_eq!(bench.counts().reordered, 2);
-        assert!(bench.queue.is_empty());
-    }
-
-    #[test]
-    fn a_duplicated_message_can_be_overtaken_as_well() {
-        let mut bench = framed(LinkFault { duplicate: 1000, reorder: 1000, ..LinkFault::default() });
-        bench.admit(0, 0..4);
-        assert_eq!(bench.arrived(0), [0, 1, 1, 0, 2, 3, 3, 2]);
-        assert_eq!((bench.counts().duplicated, bench.counts().reordered), (4, 2));
+        assert!(bench.arrived(0).is_empty() && bench.queue.is_empty());
+        assert_eq!((bench.counts().corrupted, bench.counts().passed), (3, 0));
     }
 
     #[test]
@@ -257,14 +202,6 @@ mod tests {
         bench.link.change(|condition| condition.impairment.hold = false);
         bench.admit(0, 3..5);
         assert_eq!((bench.counts().held, bench.counts().delayed), (5, 0), "the cut holds them longer");
-    }
-
-    #[test]
-    fn a_rate_limit_spreads_messages_over_time() {
-        let mut bench = framed(LinkFault { bytes_per_second: 100, ..LinkFault::default() });
-        bench.admit(0, 0..10);
-        assert_eq!(bench.arrived(55), [0, 1, 2, 3, 4]);
-        assert_eq!(bench.arrived(100), [5, 6, 7, 8, 9]);
     }
 
     #[test]

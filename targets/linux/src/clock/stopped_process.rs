@@ -308,9 +308,7 @@ impl Drop for StoppedProcess {
 
 /// Returns the kernel's letter for the state of a thread; `None` if there is no such thread.
 fn state(id: i32) -> Option<char> {
-    let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-    // It follows the name in parentheses, which may contain anything.
-    stat.rsplit_once(')')?.1.trim_start().chars().next()
+    crate::process::state(id.cast_unsigned())
 }
 
 fn has_ended(state: Option<char>) -> bool {

@@ -54,7 +54,7 @@ impl Vdso {
         let range = line.and_then(range).ok_or_else(|| unexpected_code("the process has no vDSO"))?;
         let mut image = vec![0; usize::try_from(range.1.saturating_sub(range.0)).unwrap_or(0)];
         memory::read(pid, range.0, &mut image).map_err(ClockError::system(pid, "read its vDSO"))?;
-        if !image.starts_with(b"\x7fELF\x02\x01") {
+        if !crate::elf::is_64_bit(&image) {
             return Err(unexpected_code("the vDSO is not a 64-bit library, as only 64-bit programs have"));
         }
         Ok(Vdso { base: range.0, image })
@@ -133,10 +133,7 @@ impl Vdso {
 
     /// Reads a little-endian number of this length.
     fn number(&self, offset: usize, bytes: usize) -> Option<usize> {
-        let bytes = self.image.get(offset..offset.checked_add(bytes)?)?;
-        let number = bytes.iter().rev().fold(0u64, |number, byte| number << 8 | u64::from(*byte));
-        // No image is larger than this limit, and below it sums cannot overflow.
-        usize::try_from(number).ok().filter(|number| *number < usize::MAX / 1024)
+        crate::elf::number(&self.image, offset, bytes)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Corruption of the files of a stopped node, and snapshots of its directory.
 
 use super::error::DiskError;
-use crate::rng::Rng;
+use history::Rng;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, lchown, symlink};

@@ -106,7 +106,7 @@ impl Extents {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use history::Rng;
 
     #[test]
     fn extents_behave_like_a_plain_array() {

@@ -7,7 +7,7 @@ use super::kernel::{self, Unmount};
 use super::leftovers::source;
 use super::names::NameDurability;
 use super::volume::{Volume, is_root};
-use crate::rng::Rng;
+use history::Rng;
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Notifier, SessionACL};
 use std::fmt;
 use std::io;

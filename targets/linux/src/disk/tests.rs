@@ -3,7 +3,7 @@
 use super::faults::DiskFaults;
 use super::names::NameDurability;
 use super::{DiskCounters, DiskError, LossyDisk, PowerCutLosses, check_support, force_unmount, leftovers};
-use crate::rng::Rng;
+use history::Rng;
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::fd::AsRawFd;

@@ -1,7 +1,7 @@
 //! The unsynced changes of one file, which a power cut would destroy.
 
 use super::extents::Extents;
-use crate::rng::Rng;
+use history::Rng;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -97,7 +97,7 @@ impl Unsynced {
         let shortened = synced.metadata()?.len() > self.valid_until;
         // The journal of a file system keeps its order: without the truncation there is no later length either, and
         // nothing can be where the truncated part still is.
-        let reached = !shortened || rng.coin();
+        let reached = !shortened || rng.coin(0.5);
         if shortened && reached {
             synced.set_len(self.valid_until)?;
         }
@@ -112,7 +112,7 @@ impl Unsynced {
                 }
             }
         }
-        if reached && synced.metadata()?.len() < self.size && rng.coin() {
+        if reached && synced.metadata()?.len() < self.size && rng.coin(0.5) {
             synced.set_len(self.size)?;
         }
         Ok(kept)
@@ -142,7 +142,7 @@ impl SurvivingSectors {
     }
 
     fn keeps(&self, offset: u64) -> bool {
-        let coin = |seed: u64, place: u64| Rng::new(seed ^ place).coin();
+        let coin = |seed: u64, place: u64| Rng::new(seed ^ place).coin(0.5);
         match self {
             SurvivingSectors::Lost => false,
             SurvivingSectors::Kept => true,

@@ -4,7 +4,7 @@ use super::faults::{DiskCounters, DiskFaults, PowerCutLosses};
 use super::inodes::{Inodes, ROOT};
 use super::kernel;
 use super::names::{self, DirectoryEntry, Journal, NameDurability};
-use crate::rng::Rng;
+use history::Rng;
 use fuser::FileAttr;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions, Permissions};

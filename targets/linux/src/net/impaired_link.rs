@@ -2,17 +2,18 @@
 //! clock: time is an argument.
 
 use super::impairment::{FrameCounts, Impairment};
-use crate::rng::Rng;
+use history::Rng;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// How many frames may be in transit; more are lost, as in a switch with a full buffer.
-const MAX_IN_TRANSIT: usize = 10_000;
 /// How long a frame waits to be overtaken.
 const OVERTAKING_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// A frame or packet that travels over a link.
 pub trait Frame: Sized {
+    /// How many may be in transit; more are lost, as in a switch with a full buffer.
+    const MAX_IN_TRANSIT: usize = 10_000;
+
     /// Returns its length in bytes.
     fn length(&self) -> usize;
 
@@ -100,22 +101,22 @@ impl<F: Frame> ImpairedLink<F> {
             return;
         }
         self.counts.met += 1;
-        if self.rng.happens(self.impairment.loss) || self.queue.len() >= MAX_IN_TRANSIT {
+        if self.rng.coin(self.impairment.loss) || self.queue.len() >= F::MAX_IN_TRANSIT {
             self.counts.lost += 1;
             return;
         }
         let (due, header_length) = (self.due(now, frame.length()), frame.header_length());
-        if self.rng.happens(self.impairment.corrupt) && frame.length() > header_length {
+        if self.rng.coin(self.impairment.corrupt) && frame.length() > header_length {
             self.counts.corrupted += 1;
             let bit = self.rng.below((frame.length() - header_length) as u64 * 8) as usize;
             frame.flip(header_length + bit / 8, 1 << (bit % 8));
         }
-        let twice = self.rng.happens(self.impairment.duplicate);
+        let twice = self.rng.coin(self.impairment.duplicate);
         if twice {
             self.counts.duplicated += 1;
             self.enqueue(due, frame.copy());
         }
-        if self.overtaken.is_none() && self.rng.happens(self.impairment.reorder) {
+        if self.overtaken.is_none() && self.rng.coin(self.impairment.reorder) {
             self.overtaken = Some((due + OVERTAKING_TIMEOUT, frame));
             return;
         }
@@ -145,6 +146,11 @@ impl<F: Frame> ImpairedLink<F> {
         let frames: Vec<F> = waiting.map(|(_, frame)| frame).collect();
         self.counts.passed += frames.len() as u64;
         frames
+    }
+
+    /// Returns the number of frames in transit.
+    pub fn in_transit(&self) -> usize {
+        self.queue.len() + usize::from(self.overtaken.is_some())
     }
 
     /// Returns when the next frame will arrive, if no other is sent before; `None` if no frame is in transit, or all are held

@@ -1,6 +1,8 @@
 //! The faults of an impaired link, such as delays and losses, and counts of what happened to its frames.
 
+use history::LinkFault;
 use serde::{Deserialize, Serialize};
+use std::ops::{Add, AddAssign, Sub};
 use std::time::Duration;
 
 /// The faults of an impaired link. The default has none.
@@ -22,6 +24,23 @@ pub struct Impairment {
     pub bytes_per_second: u64,
     /// Whether every frame is held until the impairment changes.
     pub hold: bool,
+}
+
+impl From<LinkFault> for Impairment {
+    fn from(impairment: LinkFault) -> Impairment {
+    let share = |permille: u16| f64::from(permille) / 1000.0;
+    let millis = |millis: u32| Duration::from_millis(u64::from(millis));
+    Impairment {
+        delay: millis(impairment.delay_ms),
+        jitter: millis(impairment.jitter_ms),
+        loss: share(impairment.loss),
+        duplicate: share(impairment.duplicate),
+        reorder: share(impairment.reorder),
+        corrupt: share(impairment.corrupt),
+        bytes_per_second: u64::from(impairment.bytes_per_second),
+        hold: impairment.hold,
+    }
+}
 }
 
 /// Counts of what happened to the frames or packets on a link, by which the effect of a fault can be observed.
@@ -51,17 +70,44 @@ pub struct FrameCounts {
     pub held: u64,
 }
 
-impl std::ops::AddAssign for FrameCounts {
+impl FrameCounts {
+    /// Returns how many frames were lost, delayed, duplicated, reordered, corrupted or held by an impairment.
+    pub fn affected(&self) -> u64 {
+        self.lost + self.delayed + self.duplicated + self.reordered + self.corrupted + self.held
+    }
+
+    fn combine(self, other: FrameCounts, with: fn(u64, u64) -> u64) -> FrameCounts {
+        FrameCounts {
+            passed: with(self.passed, other.passed),
+            bytes: with(self.bytes, other.bytes),
+            dropped: with(self.dropped, other.dropped),
+            met: with(self.met, other.met),
+            lost: with(self.lost, other.lost),
+            delayed: with(self.delayed, other.delayed),
+            duplicated: with(self.duplicated, other.duplicated),
+            reordered: with(self.reordered, other.reordered),
+            corrupted: with(self.corrupted, other.corrupted),
+            held: with(self.held, other.held),
+        }
+    }
+}
+
+impl Add for FrameCounts {
+    type Output = FrameCounts;
+    fn add(self, other: FrameCounts) -> FrameCounts {
+        self.combine(other, u64::add)
+    }
+}
+
+impl Sub for FrameCounts {
+    type Output = FrameCounts;
+    fn sub(self, before: FrameCounts) -> FrameCounts {
+        self.combine(before, u64::sub)
+    }
+}
+
+impl AddAssign for FrameCounts {
     fn add_assign(&mut self, other: FrameCounts) {
-        self.passed += other.passed;
-        self.bytes += other.bytes;
-        self.dropped += other.dropped;
-        self.met += other.met;
-        self.lost += other.lost;
-        self.delayed += other.delayed;
-        self.duplicated += other.duplicated;
-        self.reordered += other.reordered;
-        self.corrupted += other.corrupted;
-        self.held += other.held;
+        *self = *self + other;
     }
 }

@@ -37,6 +37,7 @@ mod user;
 mod virtual_network;
 
 pub use bridge_filter::{BridgeFilter, PortPair, PortPairSet};
+pub use impaired_link::{Frame, ImpairedLink};
 pub use impairment::{FrameCounts, Impairment};
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;

@@ -1,5 +1,6 @@
 //! Containers that Docker Compose has started from a file. Compose marks them with labels.
 
+use history::typed::shell_word;
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
 use std::collections::BTreeSet;
@@ -25,8 +26,8 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
     let path = file.canonicalize().map_err(|error| error.to_string())?;
     let command = engine.command();
     let up = |project: Option<&str>| {
-        let project = project.map(|project| format!(" -p {}", quoted(project))).unwrap_or_default();
-        format!("`{command} compose{project} -f {} up -d` starts them", quoted(&file.display().to_string()))
+        let project = project.map(|project| format!(" -p {}", shell_word(project))).unwrap_or_default();
+        format!("`{command} compose{project} -f {} up -d` starts them", shell_word(&file.display().to_string()))
     };
     let filter = format!("label={FILES}");
     let ids = engine.run(&["ps", "--all", "--quiet", "--filter", &filter])?;
@@ -75,12 +76,6 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
     Ok(names(&own))
 }
 
-/// Writes a text as a word for a shell.
-fn quoted(text: &str) -> String {
-    let is_plain = !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
-
 /// Returns the files from which Compose has created a container.
 fn files(container: &ContainerInfo) -> impl Iterator<Item = PathBuf> {
     let directory = Path::new(container.label(DIRECTORY));
@@ -116,7 +111,7 @@ mod tests {
 
     #[test]
     fn words_are_quoted_for_the_shell_if_necessary() {
-        assert_eq!(quoted("../compose.yaml"), "../compose.yaml");
-        assert_eq!(quoted("it's mine.yml"), r"'it'\''s mine.yml'");
+        assert_eq!(shell_word("../compose.yaml"), "../compose.yaml");
+        assert_eq!(shell_word("it's mine.yml"), r"'it'\''s mine.yml'");
     }
 }

@@ -7,7 +7,6 @@
 use super::container_info::Attachment;
 use super::container_process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
-use crate::link_conversions::{counts as link_counts, policy};
 use crate::network::{Network, TrafficUnit};
 use history::{Link, LinkFault, NodeId};
 use linux::net::{InputFilter, Namespace, NetError, Traffic};
@@ -192,7 +191,7 @@ impl ContainerNetwork {
             filter.cut(from)?;
         }
         if condition.impairment != LinkFault::default() {
-            filter.impair(from, policy(condition.impairment), self.seed_for(link.to))?;
+            filter.impair(from, condition.impairment.into(), self.seed_for(link.to))?;
         }
         Ok(())
     }
@@ -393,7 +392,7 @@ impl PacketCounts {
                 dropped: self.dropped.get(address).copied().unwrap_or(0),
                 passed: received.packets,
                 bytes: received.bytes,
-                ..self.carried.get(address).copied().map(link_counts).unwrap_or_default()
+                ..self.carried.get(address).copied().unwrap_or_default()
             }
         });
         each.fold(LinkCounts::default(), |all, one| all + one)
@@ -443,7 +442,7 @@ impl Network for ContainerNetwork {
         for (link, impairment) in impairments {
             let from = state.of(link.from);
             if let Some(ingress) = state.ingresses.get_mut(&link.to) {
-                let impaired = ingress.filter.impair(&from, policy(impairment), self.seed_for(link.to));
+                let impaired = ingress.filter.impair(&from, impairment.into(), self.seed_for(link.to));
                 impaired.map_err(|why| format!("{}: {why}", link.to))?;
             }
             state.conditions.entry(link).or_default().impairment = impairment;

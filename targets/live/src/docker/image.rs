@@ -101,20 +101,11 @@ pub fn import(engine: &Engine, program: &Path, run: RunId) -> Result<(), Harness
 
 /// Whether an ELF program has no interpreter (`PT_INTERP`), which would load shared libraries for it.
 fn is_static(mut file: impl Read) -> io::Result<bool> {
-    const INTERPRETER: u32 = 3;
     let mut begin = Vec::new();
     file.by_ref().take(4096).read_to_end(&mut begin)?;
-    let foreign = || io::Error::other("it is not a 64-bit Linux program (ELF)");
-    let number = |at: usize, bytes: usize| -> io::Result<usize> {
-        let bytes = begin.get(at..at + bytes).ok_or_else(foreign)?;
-        Ok(bytes.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)))
-    };
-    if begin.get(..6) != Some(b"\x7fELF\x02\x01") {
-        return Err(foreign());
-    }
-    let (table, size, count) = (number(0x20, 8)?, number(0x36, 2)?, number(0x38, 2)?);
-    let mut kinds = (0..count).map(|index| number(table.saturating_add(index * size), 4));
-    kinds.try_fold(true, |is, kind| Ok(is && kind? != INTERPRETER as usize))
+    let segments = linux::elf::segments(&begin);
+    let segments = segments.ok_or_else(|| io::Error::other("it is not a 64-bit Linux program (ELF)"))?;
+    Ok(segments.iter().all(|(kind, _)| *kind != linux::elf::INTERPRETER))
 }
 
 /// Packs the program as the only file of a tar archive (POSIX.1-1988, ustar).

@@ -5,12 +5,12 @@
 //! time.
 
 use crate::docker::ContainerProcess;
-use crate::node_control::{LocalControl, NodeControl};
-use agent::ClocksBeforeAfter;
-use history::{FileCorruption, NodeId};
-use linux::cgroup::{CgroupError, CgroupStats, Limit, SavedSettings};
-use linux::clock::ClockChange;
-use linux::disk::{DiskCounters, DiskFaults, PowerCutLosses};
+use crate::local_control::LocalControl;
+use crate::transport::Transport;
+use agent::Group;
+use agent::protocol::{Answer, Request};
+use history::NodeId;
+use linux::cgroup::{CgroupError, Limit, SavedSettings};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -61,13 +61,11 @@ impl ContainerControl {
         node: NodeId,
         pid: Pid,
         limit: Limit,
-        note: impl FnOnce(&SavedSettings) -> Result<(), CgroupError>,
-    ) -> Result<CgroupStats, String> {
+        note: impl Fn(&SavedSettings) -> Result<(), CgroupError>,
+    ) -> Result<Answer, String> {
         let process = self.process(node, pid)?;
-        self.local.limit_resource_with(node, pid, limit, |before| {
-            process.check_own_group(before)?;
-            note(before)
-        })
+        let note = |before: &SavedSettings| process.check_own_group(before).and_then(|()| note(before));
+        self.local.faults(node).limit(pid.as_raw().cast_unsigned(), limit, Group::Existing(&note))
     }
 
     fn processes(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<ContainerProcess>>> {
@@ -75,84 +73,28 @@ impl ContainerControl {
     }
 }
 
-impl NodeControl for ContainerControl {
-    fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+impl Transport for ContainerControl {
+    fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String> {
+        let id = |pid: u32| Pid::from_raw(pid.cast_signed());
+        match request {
+            Request::LimitResources { pid, limit } => self.limit_resource_with(node, id(pid), limit, |_| Ok(())),
+            Request::ChangeClock { pid, .. } => self.process(node, id(pid)).and_then(|_| self.local.request(node, request, data)),
+            _ => self.local.request(node, request, data),
+        }
+    }
+
+    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         // The signal is sent through a pidfd, so it cannot reach another process.
         let never =
             || io::Error::other(format!("process {pid} was not verified to be in the container of {node}"));
         self.registered(node, pid).ok_or_else(never)?.signal(signal)
     }
 
-    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
-        self.process(node, pid).ok().and_then(|_alive| self.local.is_stopped(node, pid))
+    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+        self.process(node, pid).ok().and_then(|_alive| self.local.has_stopped(node, pid))
     }
 
-    fn wall_clock(&self, node: NodeId) -> Result<i64, String> {
-        self.local.wall_clock(node)
-    }
-
-    fn change_clocks(
-        &self,
-        node: NodeId,
-        pid: Pid,
-        wall: ClockChange,
-        monotonic: ClockChange,
-    ) -> Result<ClocksBeforeAfter, String> {
-        self.process(node, pid)?;
-        self.local.change_clocks(node, pid, wall, monotonic)
-    }
-
-    fn restore_clocks(&self, node: NodeId) -> Option<Result<ClocksBeforeAfter, String>> {
-        self.local.restore_clocks(node)
-    }
-
-    fn mount_disk(&self, node: NodeId, data: &Path) -> Result<(), String> {
-        self.local.mount_disk(node, data)
-    }
-
-    fn cut_power(&self, node: NodeId, tear: Option<u64>) -> Result<PowerCutLosses, String> {
-        self.local.cut_power(node, tear)
-    }
-
-    fn set_disk_faults(&self, node: NodeId, faults: DiskFaults) -> Result<DiskCounters, String> {
-        self.local.set_disk_faults(node, faults)
-    }
-
-    fn disk_counters(&self, node: NodeId) -> Result<DiskCounters, String> {
-        self.local.disk_counters(node)
-    }
-
-    fn copy_data(&self, node: NodeId, data: &Path) -> Result<(), String> {
-        self.local.copy_data(node, data)
-    }
-
-    fn corrupt_data(
-        &self,
-        node: NodeId,
-        data: &Path,
-        damage: &FileCorruption,
-        seed: u64,
-    ) -> Result<String, String> {
-        self.local.corrupt_data(node, data, damage, seed)
-    }
-
-    fn restore_data(&self, node: NodeId, data: &Path) -> Result<(), String> {
-        self.local.restore_data(node, data)
-    }
-
-    fn limit_resource(&self, node: NodeId, pid: Pid, limit: Limit) -> Result<CgroupStats, String> {
-        self.limit_resource_with(node, pid, limit, |_| Ok(()))
-    }
-
-    fn limit_stats(&self, node: NodeId) -> Result<CgroupStats, String> {
-        self.local.limit_stats(node)
-    }
-
-    fn remove_limit(&self, node: NodeId) -> Result<(), String> {
-        self.local.remove_limit(node)
-    }
-
-    fn unmount_disks(&self) -> Vec<String> {
-        self.local.unmount_disks()
+    fn unmount(&self) -> Vec<String> {
+        self.local.unmount()
     }
 }

@@ -12,12 +12,11 @@ use crate::docker::{
 };
 use crate::network::Network;
 use crate::node_control::NodeControl;
-use agent::ClocksBeforeAfter;
+use crate::transport::Transport;
+use agent::protocol::{Answer, Request};
 use cluster::{Addresses, HarnessError, NodeCommand, NodeConfig, Ports};
-use history::{FileCorruption, NodeId, Rng};
-use linux::cgroup::{CgroupError, CgroupStats, Limit};
-use linux::clock::ClockChange;
-use linux::disk::{DiskCounters, DiskFaults, PowerCutLosses};
+use history::{NodeId, Rng};
+use linux::cgroup::{CgroupError, Limit};
 use linux::process::{self, Process};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
@@ -440,8 +439,46 @@ impl Hosts for ExternalContainers {
 }
 
 /// Every change that would outlive this process is recorded before it is made.
-impl NodeControl for ExternalContainers {
-    fn signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+impl Transport for ExternalContainers {
+    fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
+        let id = |pid: u32| Pid::from_raw(pid.cast_signed());
+        let text = |why: io::Error| why.to_string();
+        match request {
+            Request::Wall | Request::Pressure => self.control.request(node, request, None),
+            Request::ChangeClock { pid, .. } => {
+                let process = self.identity(node, id(pid))?;
+                self.record(node, |changes| changes.skewed = process).map_err(text)?;
+                self.control.request(node, request, None)
+            }
+            Request::Restore => {
+                // If it fails, the change stays recorded, unless the process has ended.
+                let answer = self.control.request(node, request, None)?;
+                if answer != Answer::Done {
+                    self.record(node, |changes| changes.skewed = None).map_err(text)?;
+                }
+                Ok(answer)
+            }
+            Request::LimitResources { pid, limit } => {
+                self.remove_limit(node)?;
+                let process = self.identity(node, id(pid))?.filter(|_| matches!(limit, Limit::Memory { .. }));
+                self.control.limit_resource_with(node, id(pid), limit, |before| {
+                    let recorded = self.record(node, |changes| (changes.limits, changes.starved) = (Some(before.clone()), process));
+                    recorded.map_err(|source| CgroupError { doing: "record its current limits".to_owned(), source })
+                })
+            }
+            Request::Release => {
+                self.control.remove_limit(node)?;
+                let recorded = self.record(node, |changes| {
+                    changes.limits = None;
+                    changes.killed |= changes.starved.take().is_some_and(Process::is_gone);
+                });
+                recorded.map(|()| Answer::Done).map_err(text)
+            }
+            _ => Err(NO_DATA_FAULTS.to_owned()),
+        }
+    }
+
+    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         match signal {
             Signal::SIGKILL | Signal::SIGTERM => self.record(node, |changes| changes.killed = true)?,
             Signal::SIGSTOP => {
@@ -454,89 +491,8 @@ impl NodeControl for ExternalContainers {
         if signal == Signal::SIGCONT { self.record(node, |changes| changes.paused = None) } else { Ok(()) }
     }
 
-    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         self.control.is_stopped(node, pid)
-    }
-
-    fn wall_clock(&self, node: NodeId) -> Result<i64, String> {
-        self.control.wall_clock(node)
-    }
-
-    fn change_clocks(
-        &self,
-        node: NodeId,
-        pid: Pid,
-        wall: ClockChange,
-        monotonic: ClockChange,
-    ) -> Result<ClocksBeforeAfter, String> {
-        let process = self.identity(node, pid)?;
-        let recorded = self.record(node, |changes| changes.skewed = process);
-        recorded.map_err(|why| why.to_string())?;
-        self.control.change_clocks(node, pid, wall, monotonic)
-    }
-
-    fn restore_clocks(&self, node: NodeId) -> Option<Result<ClocksBeforeAfter, String>> {
-        let restored = self.control.restore_clocks(node)?;
-        // If it failed, the change stays recorded, unless the process has ended.
-        let recorded =
-            restored.as_ref().map_or(Ok(()), |_| self.record(node, |changes| changes.skewed = None));
-        Some(restored.and_then(|changed| recorded.map(|()| changed).map_err(|why| why.to_string())))
-    }
-
-    fn mount_disk(&self, _: NodeId, _: &Path) -> Result<(), String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn cut_power(&self, _: NodeId, _: Option<u64>) -> Result<PowerCutLosses, String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn set_disk_faults(&self, _: NodeId, _: DiskFaults) -> Result<DiskCounters, String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn disk_counters(&self, _: NodeId) -> Result<DiskCounters, String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn copy_data(&self, _: NodeId, _: &Path) -> Result<(), String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn corrupt_data(&self, _: NodeId, _: &Path, _: &FileCorruption, _: u64) -> Result<String, String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn restore_data(&self, _: NodeId, _: &Path) -> Result<(), String> {
-        Err(NO_DATA_FAULTS.to_owned())
-    }
-
-    fn limit_resource(&self, node: NodeId, pid: Pid, limit: Limit) -> Result<CgroupStats, String> {
-        self.remove_limit(node)?;
-        let process = self.identity(node, pid)?;
-        self.control.limit_resource_with(node, pid, limit, |before| {
-            let limited = process.filter(|_| matches!(limit, Limit::Memory { .. }));
-            let recorded = self
-                .record(node, |changes| (changes.limits, changes.starved) = (Some(before.clone()), limited));
-            recorded.map_err(|source| CgroupError { doing: "record its current limits".to_owned(), source })
-        })
-    }
-
-    fn limit_stats(&self, node: NodeId) -> Result<CgroupStats, String> {
-        self.control.limit_stats(node)
-    }
-
-    fn remove_limit(&self, node: NodeId) -> Result<(), String> {
-        self.control.remove_limit(node)?;
-        let recorded = self.record(node, |changes| {
-            changes.limits = None;
-            changes.killed |= changes.starved.take().is_some_and(Process::is_gone);
-        });
-        recorded.map_err(|why| why.to_string())
-    }
-
-    fn unmount_disks(&self) -> Vec<String> {
-        Vec::new()
     }
 }
 

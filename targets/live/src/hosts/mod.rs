@@ -15,7 +15,6 @@ pub use netns::{NetnsPlatform, netns_ability};
 #[cfg(feature = "ssh")]
 pub use ssh::SshPlatform;
 
-use crate::link_conversions;
 use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
 use cluster::{HarnessError, Ports};
 use tokio::runtime::Runtime;

@@ -3,7 +3,6 @@
 //! Nodes are connected by a bridge. The kernel cuts and impairs links packet by packet, for IPv4 and IPv6. The
 //! controller reaches the nodes by another path, which faults never affect.
 
-use super::link_conversions;
 use super::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, runtime};
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
@@ -155,7 +154,7 @@ impl Network for NamespaceHosts {
         network.cut(&self.pairs(&cut)).map_err(why)?;
         network.heal(&self.pairs(&repaired)).map_err(why)?;
         for (impairment, links) in &impairments {
-            network.impair(&self.pairs(links), link_conversions::policy(*impairment)).map_err(why)?;
+            network.impair(&self.pairs(links), (*impairment).into()).map_err(why)?;
         }
         links.iter().for_each(|link| change(conditions.entry(*link).or_default()));
         Ok(())
@@ -164,7 +163,7 @@ impl Network for NamespaceHosts {
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
         let counts = self.state().network.counts(&self.pairs(links));
         let counts = counts.map_err(|refused| refused.to_string())?;
-        Ok(counts.into_iter().map(link_conversions::counts).collect())
+        Ok(counts)
     }
 }
 

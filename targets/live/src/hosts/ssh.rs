@@ -3,18 +3,15 @@
 //! Links are cut and impaired at the receiving host, which drops or delays packets from the data addresses of other
 //! hosts. Other traffic is not affected, so the controller's connections keep working.
 
-use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, link_conversions, runtime};
+use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, runtime};
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::node_control::NodeControl;
 use crate::ssh::{AgentProgram, HostLine, RemoteHost, SshOptions, probe};
-use agent::ClocksBeforeAfter;
+use crate::transport::Transport;
 use agent::protocol::{self, Answer, ProcessState, Request};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
-use history::{FaultKind, FileCorruption, Link, NodeId, Rng};
-use linux::cgroup::{CgroupStats, Limit};
-use linux::clock::ClockChange;
-use linux::disk::{DiskFaults, PowerCutLosses};
+use history::{FaultKind, Link, NodeId, Rng};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -301,7 +298,7 @@ impl Network for SshHosts {
             let (from, to) = (self.host(link.from).listen, self.host(link.to).listen);
             let faults = protocol::SourceFaults {
                 cut: condition.cut,
-                policy: link_conversions::policy(condition.impairment),
+                policy: condition.impairment.into(),
             };
             orders.entry(link.to).or_default().insert(from, faults);
             if *condition != LinkCondition::default() {
@@ -346,7 +343,7 @@ impl Network for SshHosts {
             if let Some(Ok(Answer::Counts(answers))) = answers.get(&link.to) {
                 let now = answers.get(&self.host(link.from).listen).copied().unwrap_or_default();
                 let before = past.get(link).copied().unwrap_or_default();
-                last.insert(*link, before + link_conversions::counts(now));
+                last.insert(*link, before + now);
             }
             counts.push(last.get(link).copied().unwrap_or_default());
         }
@@ -354,8 +351,22 @@ impl Network for SshHosts {
     }
 }
 
-impl NodeControl for SshHosts {
-    fn signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {
+/// Each agent unmounts its disk before it removes the node's directory or exits.
+impl Transport for SshHosts {
+    fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
+        let host = self.host(node);
+        match request {
+            Request::Mount => host.mount().map(|()| Answer::Done).map_err(|why| format!("{}: {why}", host.line.name)),
+            Request::SetDiskFaults(faults) => host.set_disk_faults(faults),
+            Request::Pressure => block_in_place(|| host.request(request)),
+            // If the agent has ended, it has removed all limits.
+            Request::Release => block_in_place(|| host.request(request))
+                .or_else(|why| if host.is_connected() { Err(why) } else { Ok(Answer::Done) }),
+            _ => host.request(request),
+        }
+    }
+
+    fn send_signal(&self, node: NodeId, _: Pid, signal: Signal) -> io::Result<()> {
         let request = match signal {
             Signal::SIGKILL => Request::Kill,
             Signal::SIGTERM => Request::Terminate,
@@ -367,7 +378,7 @@ impl NodeControl for SshHosts {
         self.host(node).send_request(request).map(drop).map_err(io::Error::other)
     }
 
-    fn is_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
         match self.host(node).request(Request::Status) {
             Ok(Answer::Process(process)) if process.pid.cast_signed() == pid.as_raw() => {
                 match process.state {
@@ -379,115 +390,6 @@ impl NodeControl for SshHosts {
             _ => None,
         }
     }
-
-    fn wall_clock(&self, node: NodeId) -> Result<i64, String> {
-        match self.host(node).request(Request::Wall)? {
-            Answer::Wall(nanoseconds) => Ok(nanoseconds),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn change_clocks(
-        &self,
-        node: NodeId,
-        pid: Pid,
-        wall: ClockChange,
-        monotonic: ClockChange,
-    ) -> Result<ClocksBeforeAfter, String> {
-        let pid = pid.as_raw().cast_unsigned();
-        match self.host(node).request(Request::ChangeClock { pid, wall, monotonic })? {
-            Answer::Clocks(changed) => Ok(changed),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn restore_clocks(&self, node: NodeId) -> Option<Result<ClocksBeforeAfter, String>> {
-        match self.host(node).request(Request::Restore) {
-            Ok(Answer::Done) => None,
-            Ok(Answer::Clocks(changed)) => Some(Ok(changed)),
-            Ok(other) => Some(Err(unexpected(&other))),
-            Err(why) => Some(Err(why)),
-        }
-    }
-
-    fn mount_disk(&self, node: NodeId, _: &Path) -> Result<(), String> {
-        let host = self.host(node);
-        host.mount().map_err(|why| format!("{}: {why}", host.line.name))
-    }
-
-    fn cut_power(&self, node: NodeId, tear: Option<u64>) -> Result<PowerCutLosses, String> {
-        match self.host(node).request(Request::CutPower(tear))? {
-            Answer::Lost(lost) => Ok(lost),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn set_disk_faults(&self, node: NodeId, faults: DiskFaults) -> Result<linux::disk::DiskCounters, String> {
-        match self.host(node).set_disk_faults(faults)? {
-            Answer::Disk(before) => Ok(before),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn disk_counters(&self, node: NodeId) -> Result<linux::disk::DiskCounters, String> {
-        match self.host(node).request(Request::Disk)? {
-            Answer::Disk(counters) => Ok(counters),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn copy_data(&self, node: NodeId, _: &Path) -> Result<(), String> {
-        self.host(node).request(Request::Copy).map(drop)
-    }
-
-    fn corrupt_data(
-        &self,
-        node: NodeId,
-        _: &Path,
-        damage: &FileCorruption,
-        seed: u64,
-    ) -> Result<String, String> {
-        match self.host(node).request(Request::Damage { damage: damage.clone(), seed })? {
-            Answer::Damaged(what) => Ok(what),
-            other => Err(unexpected(&other)),
-        }
-    }
-
-    fn restore_data(&self, node: NodeId, _: &Path) -> Result<(), String> {
-        self.host(node).request(Request::RestoreData).map(drop)
-    }
-
-    fn limit_resource(&self, node: NodeId, pid: Pid, limit: Limit) -> Result<CgroupStats, String> {
-        let pid = pid.as_raw().cast_unsigned();
-        group(self.host(node).request(Request::LimitResources { pid, limit })?)
-    }
-
-    fn limit_stats(&self, node: NodeId) -> Result<CgroupStats, String> {
-        group(block_in_place(|| self.host(node).request(Request::Pressure))?)
-    }
-
-    /// If the agent has ended, it has removed all limits.
-    fn remove_limit(&self, node: NodeId) -> Result<(), String> {
-        let host = self.host(node);
-        let released = block_in_place(|| host.request(Request::Release)).map(drop);
-        if host.is_connected() { released } else { Ok(()) }
-    }
-
-    /// Each agent unmounts its disks before it removes the node's directory or exits.
-    fn unmount_disks(&self) -> Vec<String> {
-        Vec::new()
-    }
-}
-
-fn group(answer: Answer) -> Result<CgroupStats, String> {
-    match answer {
-        Answer::Pressure(stats) => Ok(stats),
-        other => Err(unexpected(&other)),
-    }
-}
-
-fn unexpected(answer: &Answer) -> String {
-    format!("the agent returned an unexpected answer; please report this bug: {answer:?}")
 }
 
 #[cfg(test)]

@@ -258,7 +258,6 @@ async fn a_proxy_follows_a_node_to_its_new_address_and_closes_connections_while_
         0,
         "the proxy should close the connection"
     );
-    assert_eq!(bench.forth.counts().undelivered, 1);
 
     bench.server = server(false).await;
     bench.address.send_replace(Some(bench.server.address));

@@ -4,7 +4,7 @@
 //! only, and pings the agent every second. That renews the agent's lease and detects a dead connection. The agent answers
 //! pings even while it executes a long request.
 
-use super::deploy::quoted;
+use history::typed::shell_word;
 use super::session::Connection;
 use agent::protocol::{AgentMessage, Answer, Hello, NumberedRequest, ProcessExit, Request, VERSION};
 use cluster::HarnessError;
@@ -89,7 +89,7 @@ impl AgentConnection {
         let mut channel = host.session.channel_session().map_err(|why| failed(&why))?;
         let AgentLaunch { program, home, lock, sudo, silence_timeout: silence } = launch;
         let become_root = if *sudo { "sudo -n " } else { "" };
-        let (program, home, lock) = (quoted(program), quoted(home), quoted(lock));
+        let (program, home, lock) = (shell_word(program), shell_word(home), shell_word(lock));
         let command = format!(
             "exec {become_root}{program} agent --guard --home {home} --lock {lock} --spare {} --lease {}",
             host.local_address,

@@ -1,6 +1,7 @@
 //! Removes what runs have left on hosts.
 
-use super::deploy::{AgentProgram, quoted};
+use super::deploy::AgentProgram;
+use history::typed::shell_word;
 use super::probe::start_agent;
 use super::session::Connection;
 use super::{HostLine, SshOptions};
@@ -32,7 +33,7 @@ pub fn clean(hosts: &[HostLine], options: &SshOptions) -> Result<(), HarnessErro
 
 /// Removes the copies of the program and the lock files, and the directory if nothing else is in it.
 fn remove_program(host: &HostLine, options: &SshOptions) -> Result<(), HarnessError> {
-    let directory = quoted(&options.remote_dir);
+    let directory = shell_word(&options.remote_dir);
     // The name contains a hash. An incomplete copy also has a number. A pattern without a match is no file, and too long for a
     // name, which `rm` refuses.
     let program = format!("tribunal-{}", "[0-9a-f]".repeat(32));
@@ -43,7 +44,7 @@ fn remove_program(host: &HostLine, options: &SshOptions) -> Result<(), HarnessEr
     );
     let connection = Connection::open(host, options)?;
     // Some login shells refuse patterns without a match.
-    let output = connection.run(&format!("sh -c {}", quoted(&script)))?;
+    let output = connection.run(&format!("sh -c {}", shell_word(&script)))?;
     if output.code == 0 {
         return Ok(());
     }

@@ -1,5 +1,6 @@
 //! Copies this program to a host, once for each version.
 
+use history::typed::shell_word;
 use super::session::Connection;
 use cluster::HarnessError;
 use ssh2::{OpenFlags, OpenType};
@@ -56,7 +57,7 @@ impl AgentProgram {
         let place = self.path_on_host(directory);
         let failed = |why: String| HarnessError::new(format!("deploy Tribunal to {}", host.label()), why);
         // One command for everything, because each command starts the login shell, which may be slow.
-        let (quoted_path, quoted_directory) = (quoted(&place), quoted(directory));
+        let (quoted_path, quoted_directory) = (shell_word(&place), shell_word(directory));
         let command = format!(
             "umask 077; mkdir -p {quoted_directory} && test -O {quoted_directory} && uname -sm && {{ wc -c < {quoted_path} || echo absent; }} 2>/dev/null"
         );
@@ -99,11 +100,6 @@ impl AgentProgram {
     }
 }
 
-/// Quotes a word for a POSIX shell.
-pub fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -111,7 +107,7 @@ mod tests {
     #[test]
     fn a_shell_reads_what_was_quoted() {
         for word in ["plain", "two words", "it's", "$HOME `ls` \\ \" *"] {
-            let script = format!("printf %s {}", quoted(word));
+            let script = format!("printf %s {}", shell_word(word));
             let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
             assert_eq!(String::from_utf8(output.stdout).unwrap(), word);
         }

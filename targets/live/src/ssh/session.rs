@@ -1,7 +1,7 @@
 //! A connection to one host: establishes it, checks the host key and logs in.
 
 use super::base64;
-use super::deploy::quoted;
+use history::typed::shell_word;
 use super::known_hosts::{KnownHost, Trust, append, key_type};
 use super::login::{AttemptResult, Login};
 use super::route::{NO_ADDRESS, Route};
@@ -221,7 +221,7 @@ fn how_to_trust(route: &Route) -> String {
     // ssh-keyscan writes the name that it was given, but with `HostKeyAlias` only the alias is looked up.
     let rename = match names.contains(&scanned) {
         true => String::new(),
-        false => format!(" | sed {}", quoted(&format!("s|^[^#][^ ]*|{}|", names[0]))),
+        false => format!(" | sed {}", shell_word(&format!("s|^[^#][^ ]*|{}|", names[0]))),
     };
     let file = word(&file.display().to_string());
     format!("ssh-keyscan {option}{host}{rename} >> {file}, or --accept-new-hosts")
@@ -230,7 +230,7 @@ fn how_to_trust(route: &Route) -> String {
 /// Quotes a word for a shell if necessary.
 fn word(text: &str) -> String {
     let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_./:@%+=,".contains(letter));
-    if is_plain { text.to_owned() } else { quoted(text) }
+    if is_plain { text.to_owned() } else { shell_word(text) }
 }
 
 #[cfg(test)]

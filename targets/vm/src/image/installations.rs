@@ -143,8 +143,8 @@ impl Installations {
     /// They replace shims, so this must come last.
     pub fn add_launchers(&self, image: &mut Initramfs) {
         for (path, program) in &self.launchers {
-            let program = image.location(program).display().to_string().replace('\'', r"'\''");
-            image.add_program(path, format!("#!/bin/sh\nexec '{program}' \"$@\"\n"));
+            let program = history::typed::shell_word(&image.location(program).display().to_string());
+            image.add_program(path, format!("#!/bin/sh\nexec {program} \"$@\"\n"));
         }
     }
 
@@ -371,7 +371,7 @@ mod tests {
         archive::unpack(&image.write_to(Vec::<u8>::new()).unwrap()[..], machine.path()).unwrap();
         let launcher = machine.path().join(shim.strip_prefix("/").unwrap());
         let text = fs::read_to_string(&launcher).unwrap();
-        assert_eq!(text, format!("#!/bin/sh\nexec '{}' \"$@\"\n", program.display()));
+        assert_eq!(text, format!("#!/bin/sh\nexec {} \"$@\"\n", program.display()));
         assert!(programs::is_executable(&launcher));
         let other = write(&root, "other/sh", &text);
         assert_eq!(shim_target(&other, &root), None);

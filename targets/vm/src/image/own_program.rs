@@ -3,14 +3,12 @@
 
 use crate::image::programs;
 use cluster::HarnessError;
+use linux::elf;
 use std::fs;
 use std::path::Path;
 
-/// The size of a program header.
-const HEADER: usize = 56;
-/// The type of a program header for notes, and that of the note with the build's id.
-const NOTES: u32 = 4;
-const BUILD_ID: u32 = 3;
+/// The type of the note with the build's id.
+const BUILD_ID: usize = 3;
 
 /// Reads a program without its debug information and the id of the build, which depends on it.
 ///
@@ -23,22 +21,10 @@ pub fn read(program: &Path) -> Result<Vec<u8>, HarnessError> {
 
 /// Returns what Linux loads of a program for 64-bit processors; `None` if it has another format (elf(5)).
 fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
-    if !program.starts_with(b"\x7fELF\x02\x01") {
-        return None;
-    }
-    let count = u16::from_le_bytes(program.get(56..58)?.try_into().ok()?);
-    let headers = program.get(long(program, 32)?..)?.chunks_exact(HEADER).take(count.into());
-    let (mut end, mut notes) = (0, Vec::new());
-    for header in headers {
-        let from = long(header, 8)?;
-        let to = from.checked_add(long(header, 32)?)?;
-        end = end.max(to);
-        if word(header, 0)? == NOTES {
-            notes.push(from..to);
-        }
-    }
-    let mut loaded = program.get(..end)?.to_vec();
-    notes.into_iter().try_for_each(|notes| remove_build_id(loaded.get_mut(notes)?))?;
+    let segments = elf::segments(program)?;
+    let mut loaded = program.get(..segments.iter().map(|(_, place)| place.end).max()?)?.to_vec();
+    let mut notes = segments.into_iter().filter(|(kind, _)| *kind == elf::NOTES);
+    notes.try_for_each(|(_, place)| remove_build_id(loaded.get_mut(place)?))?;
     // There are no more sections: where their table is, how many it has, and which one has their names.
     for field in [40..48, 60..64] {
         loaded.get_mut(field)?.fill(0);
@@ -49,8 +35,8 @@ fn loaded_part(program: &[u8]) -> Option<Vec<u8>> {
 /// Overwrites the id of the build with zeros.
 fn remove_build_id(mut notes: &mut [u8]) -> Option<()> {
     while !notes.is_empty() {
-        let (name, length) = (word(notes, 0)? as usize, word(notes, 4)? as usize);
-        let is_id = word(notes, 8)? == BUILD_ID;
+        let (name, length) = (elf::number(notes, 0, 4)?, elf::number(notes, 4, 4)?);
+        let is_id = elf::number(notes, 8, 4)? == BUILD_ID;
         let (_, rest) = notes.split_at_mut_checked(12 + name.next_multiple_of(4))?;
         let (content, rest) = rest.split_at_mut_checked(length.next_multiple_of(4))?;
         if is_id {
@@ -59,14 +45,6 @@ fn remove_build_id(mut notes: &mut [u8]) -> Option<()> {
         notes = rest;
     }
     Some(())
-}
-
-fn word(bytes: &[u8], at: usize) -> Option<u32> {
-    Some(u32::from_le_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
-}
-
-fn long(bytes: &[u8], at: usize) -> Option<usize> {
-    u64::from_le_bytes(bytes.get(at..at + 8)?.try_into().ok()?).try_into().ok()
 }
 
 #[cfg(test)]
