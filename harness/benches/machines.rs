@@ -69,7 +69,7 @@ fn measure(name: &str, prepare: impl Fn(PathBuf) -> Box<dyn Cluster>) {
         cluster.stop().expect("it stops");
     }
     deployed.sort();
-    let median = deployed[deployed.len() / 2].as_secs_f64();
+    let median = history::quantile(&deployed, 0.5).unwrap_or_default().as_secs_f64();
     println!(
         "{name}: {NODES} nodes deployed and ready, with a leader, in {median:.2} s, {:.1} a second",
         f64::from(NODES) / median

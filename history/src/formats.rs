@@ -4,58 +4,41 @@
 //! keys and values that are not integers. Only records that need a [`Mapping`] are read as a whole, by a [`Reader`].
 //! `docs/reference/other-histories.md` documents what is supported of each format.
 
-mod awdit;
-mod calls;
-mod compressed;
-mod dbcop;
-mod dialect;
-mod doubts;
-mod encoding;
 mod foreign;
 mod forms;
 mod jepsen;
-mod lexer;
-mod lines;
 mod log;
 mod mapped;
 mod mapping;
 mod names;
 mod naming;
 pub mod numbering;
-mod operations;
-mod order;
-mod plume;
-mod prefixes;
 mod processes;
 mod reader;
-mod reasons;
-mod rebalance;
-mod record;
-mod records;
-mod replies;
-mod rows;
 mod sessions;
-mod stream;
-mod table;
-mod times;
+pub(crate) mod syntax;
 mod vocabulary;
 mod write;
 
 use crate::jsonl::{self, ReadError, Torn};
 use crate::pieces::{Parallel, PieceSource, Sequential};
 use crate::{TimedEvent, text};
+use sessions::awdit;
+use sessions::dbcop;
+use sessions::plume;
 use std::fmt;
 use std::io::{BufRead, Read};
 use std::str::FromStr;
+use syntax::encoding;
 
-pub use compressed::open;
-pub use encoding::decode_text;
 pub use mapping::Mapping;
 pub use names::Names;
 pub use naming::Naming;
 pub use numbering::Labels;
 pub use reader::{Interpreted, OtherReading, Reader, Suspicion};
-pub use table::is_table;
+pub use syntax::compressed::open;
+pub use syntax::encoding::decode_text;
+pub use syntax::table::is_table;
 pub use write::Edn;
 
 /// A file format for histories.
@@ -303,7 +286,5 @@ impl FromStr for Format {
     }
 }
 
-#[cfg(test)]
-mod jepsen_tests;
 #[cfg(test)]
 mod tests;

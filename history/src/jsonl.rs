@@ -98,7 +98,7 @@ impl<W: Write> Writer<W> {
 
     /// Returns a hash of all added events and their times. It equals [`History::digest`] of the history that is read back.
     pub fn digest(&self) -> crate::Digest {
-        crate::history::digest_of(&self.hasher)
+        crate::model::history::digest_of(&self.hasher)
     }
 
     /// Passes the remaining events to the operating system and returns the sink.

@@ -19,49 +19,41 @@
 //! tribunal-history = { path = "tribunal/history", default-features = false }
 //! ```
 
-mod awaited_event;
-mod call;
 mod deprecated;
-mod event;
-mod fault;
-mod fault_kind;
 #[cfg(feature = "formats")]
 pub mod formats;
-mod history;
-mod id_info;
-mod ids;
 pub mod jsonl;
 pub mod ledger;
-mod members;
-mod message_kind;
+mod model;
 pub mod naming;
 mod operation;
-mod outcome;
 mod pieces;
+mod quantile;
 mod recorder;
 mod rng;
-mod sequence;
 pub mod text;
-mod time;
 pub mod typed;
 
-pub use awaited_event::AwaitedEvent;
-pub use call::{Call, CallKind, Mop};
 pub use deprecated::*;
-pub use event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
-pub use fault::{DiskFault, Evidence, Fault, FileCorruption, Injection, Link, LinkFault, Pressure, Unsynced};
-pub use fault_kind::FaultKind;
 #[cfg(feature = "formats")]
 pub use formats::Naming;
-pub use history::{Digest, History, Malformed, Op};
-pub use id_info::{ClientProcesses, IdInfo};
-pub use ids::{CallId, Key, NodeId, ProcessId, Value};
-pub use members::{Membership, MembershipChange};
-pub use message_kind::MessageKind;
+pub use model::awaited_event::AwaitedEvent;
+pub use model::call::{Call, CallKind, Mop};
+pub use model::event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
+pub use model::fault::{
+    DiskFault, Evidence, Fault, FileCorruption, Injection, Link, LinkFault, Pressure, Unsynced,
+};
+pub use model::fault_kind::FaultKind;
+pub use model::history::{Digest, History, Malformed, Op};
+pub use model::id_info::{ClientProcesses, IdInfo};
+pub use model::ids::{CallId, Key, NodeId, ProcessId, Value};
+pub use model::members::{Membership, MembershipChange};
+pub use model::message_kind::MessageKind;
+pub use model::outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};
+pub use model::sequence::Sequence;
+pub use model::time::Time;
 pub use naming::EventNumber;
 pub use operation::{MalformedOperation, Operation};
-pub use outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};
+pub use quantile::quantile;
 pub use recorder::{RecordedClient, Recorder};
 pub use rng::Rng;
-pub use sequence::Sequence;
-pub use time::Time;

@@ -80,7 +80,7 @@ fn check_rate(rate_ppm: u32) -> Result<(), String> {
 pub(crate) fn check_link_fault(trouble: &LinkFault) -> Result<(), String> {
     if *trouble == (LinkFault { only: trouble.only, ..LinkFault::default() }) {
         return Err(
-            "trouble has no effect: set delay_ms, loss, duplicate, reorder, corrupt, bytes_per_second or hold"
+            "the packet fault has no effect: set delay_ms, loss, duplicate, reorder, corrupt, bytes_per_second or hold"
                 .to_owned(),
         );
     }

@@ -34,6 +34,7 @@ struct FaultTable {
     when: Option<Notation<AwaitedEvent>>,
     weight: Option<Notation<u32>>,
     lasting: Option<Notation<DurationRange>>,
+    #[serde(alias = "packets")]
     trouble: Option<Notation<LinkFault>>,
     only: Option<MessageKind>,
     jump_ms: Option<Notation<NumberRange>>,
@@ -169,7 +170,8 @@ impl FaultParameters {
         if let Some(trouble) = &self.trouble {
             if kind != FaultKind::Packets || variant.is_some() {
                 return Err(
-                    "trouble applies only to packets without `how`, and excludes other parameters".to_owned()
+                    "the key `packets` applies only to packets without `how`, and excludes other parameters"
+                        .to_owned(),
                 );
             }
             check_link_fault(trouble)?;
@@ -382,8 +384,8 @@ mod tests {
                 1,
                 "loss must be 0 to 1000 thousandths of messages, not 2000",
             ),
-            ("kind = \"packets\"\ntrouble = {}", 1, "trouble has no effect"),
-            ("kind = \"kill\"\ntrouble = { loss = 3 }", 1, "trouble applies only to packets"),
+            ("kind = \"packets\"\ntrouble = {}", 1, "the packet fault has no effect"),
+            ("kind = \"kill\"\ntrouble = { loss = 3 }", 1, "`packets` applies only to packets"),
             ("kind = \"partition\"\ngrudge = { n1 = [2] }", 3, "2 is not a node such as \"n1\""),
             ("kind = \"partition\"\ngrudge = { one = [\"n2\"] }", 1, "\"one\" is not a node"),
             ("kind = \"partition\"\ngrudge = {}", 1, "cuts no link"),
@@ -439,7 +441,7 @@ mod tests {
     #[test]
     fn names_in_any_case_and_whole_floats_are_accepted() {
         let typed = "interval = 2.5\n[[fault]]\nkind = \"Disk\"\nhow = \"SLOW\"\nof = \"Minority_Third\"\nweight = 2.0\n\
-                     delay_ms = [1.0, 1e2]\n[[fault]]\nkind = \"packets\"\nwhen = \"New Leader\"\ntrouble = { loss = 50.0 }";
+                     delay_ms = [1.0, 1e2]\n[[fault]]\nkind = \"packets\"\nwhen = \"New Leader\"\npackets = { loss = 50.0 }";
         let exact = "interval = \"2500ms\"\n[[fault]]\nkind = \"disk\"\nhow = \"slow\"\nof = \"minority-third\"\nweight = 2\n\
                      delay_ms = [1, 100]\n[[fault]]\nkind = \"packets\"\nwhen = \"new-leader\"\ntrouble = { loss = 50 }";
         assert_eq!(read(typed).unwrap(), read(exact).unwrap());

@@ -43,6 +43,7 @@ pub enum Intent {
         /// The nodes with impaired links.
         of: Selector,
         /// What happens to the messages on these links.
+        #[serde(alias = "packets")]
         trouble: LinkFault,
     },
     /// Change the clocks of these nodes: they jump, run fast or slow, or both.
@@ -71,6 +72,7 @@ pub enum Intent {
         /// The nodes with disk faults.
         of: Selector,
         /// Which disk operations fail or are slow.
+        #[serde(alias = "disk")]
         illness: DiskFault,
     },
     /// Limit the processor time or the memory of these nodes, or freeze them.

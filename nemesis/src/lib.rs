@@ -6,20 +6,17 @@
 
 mod check;
 mod corrupted_logs;
-mod draw;
 mod durations;
 mod executor;
 mod fault_variant;
 mod file;
 mod grudge;
 mod intent;
-mod leaderless;
 mod plan;
-mod planner;
+mod random;
 mod resolve;
 mod selector;
 mod spec;
-mod swarm;
 mod typed_json;
 
 pub use durations::{DurationRange, duration};
@@ -27,7 +24,7 @@ pub use executor::{ClusterView, NemesisAction, PlanExecutor};
 pub use fault_variant::FaultVariant;
 pub use intent::{Intent, Selector, Shape, Turnover};
 pub use plan::{Plan, PlanStep};
-pub use planner::{MAX_STEPS, limited_plan, plan};
+pub use random::planner::{MAX_STEPS, limited_plan, plan};
+pub use random::swarm::{swarm, swarm_interval, swarm_size};
 pub use resolve::{ResolveContext, Series, resolve};
 pub use spec::{FaultParameters, FaultSpec, NemesisSpec, NumberRange};
-pub use swarm::{swarm, swarm_interval, swarm_size};

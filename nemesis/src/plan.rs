@@ -216,7 +216,7 @@ mod tests {
             (r#"[5, {"kill": {"these": []}}]"#, "the list of nodes is empty"),
             (r#"[5, {"partition": {"grudge": {"1": [7]}}}]"#, "n7 is not in a cluster of 3 nodes"),
             (r#"[5, {"partition": {"grudge": {}}}]"#, "cuts no link"),
-            (r#"[5, {"packets": {"of": "all", "trouble": {}}}]"#, "trouble has no effect"),
+            (r#"[5, {"packets": {"of": "all", "trouble": {}}}]"#, "the packet fault has no effect"),
             (r#"[5, {"packets": {"of": "all", "trouble": {"los": 3}}}]"#, "unknown field `los`"),
             (r#"[5, {"packets": {"of": "all", "trouble": {"loss": 1001}}}]"#, "0 to 1000 thousandths"),
             (r#"[5, {"clock": {"of": "one", "jump_ms": 0, "rate_ppm": 1000000}}]"#, "does not change"),

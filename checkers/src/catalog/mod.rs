@@ -15,8 +15,8 @@ use crate::objects::lock::reentrant::{FencingTokens, ReentrantLock};
 use crate::objects::queue::unordered::UnorderedQueue;
 use crate::objects::{counter, list::List, lock::Lock, queue, register::fenced::Guarded, set, text::Text};
 use crate::transactions::atomicity::Record;
-use crate::transactions::bank::BankTotal;
 use crate::transactions::isolation::{ambiguous_name_advice, known_names};
+use crate::transactions::rules::bank::BankTotal;
 use crate::{
     Ascent, Atomicity, Bank, Checker, ConditionalInsert, CounterBounds, Earlier, Election, Errors, FinalSet,
     InsertOrder, Isolation, Leases, Linearizable, ListAppend, Log, LogPattern, LongFork, Monotonic,

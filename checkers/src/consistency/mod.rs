@@ -1,6 +1,5 @@
 //! Consistency models: linearizability, sequential consistency, session guarantees and staleness.
 
 pub(crate) mod linearizable;
-pub(crate) mod sequential;
 pub(crate) mod sessions;
 pub(crate) mod staleness;

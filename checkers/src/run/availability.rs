@@ -135,12 +135,6 @@ impl<'h> MeasuredRun<'h> {
     }
 }
 
-/// Returns the quantile `share` (0.5 is the median) of `sorted`, which must not be empty.
-fn quantile(sorted: &[Duration], share: f64) -> Duration {
-    let at = ((sorted.len() as f64 * share).ceil() as usize).clamp(1, sorted.len());
-    sorted[at - 1]
-}
-
 fn format_duration(span: Duration) -> String {
     match span.as_secs_f64() {
         long if long >= 1.0 => format!("{long:.2} s"),
@@ -157,7 +151,7 @@ fn format_recoveries(recoveries: &[Option<Duration>]) -> String {
     if let Some(longest) = known.last() {
         parts.push(format!(
             "median {}, longest {}",
-            format_duration(quantile(&known, 0.5)),
+            format_duration(history::quantile(&known, 0.5).unwrap_or_default()),
             format_duration(*longest)
         ));
     }
@@ -230,7 +224,8 @@ impl Checker for Availability {
         let mut report = Report::valid(self.name(), format!("longest outage: {gap_text}"));
         report = measure_outcomes(report, &record).measure("longest outage", gap_text);
         for (kind, latencies) in record.latencies() {
-            let [p50, p99, max] = [0.5, 0.99, 1.0].map(|share| format_duration(quantile(&latencies, share)));
+            let [p50, p99, max] = [0.5, 0.99, 1.0]
+                .map(|share| format_duration(history::quantile(&latencies, share).unwrap_or_default()));
             report =
                 report.measure(&format!("latency of {kind}"), format!("p50 {p50}, p99 {p99}, max {max}"));
         }

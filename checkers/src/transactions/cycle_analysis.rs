@@ -2,8 +2,8 @@
 //! report.
 
 use super::Isolation;
-use super::cycle_finder::{Cycle, CycleFinder};
-use super::cycles::{CycleFinding, classify, mask};
+use super::graph::cycle_finder::{Cycle, CycleFinder};
+use super::graph::cycles::{CycleFinding, classify, mask};
 use super::graph::{Edge, Graph};
 use super::phenomenon::{Class, Order, Phenomenon};
 use super::txn_table::TxnTable;

@@ -1,7 +1,7 @@
 //! Explains anomalies of transactions in sentences, for lists and registers alike.
 
 use super::Isolation;
-use super::cycle_finder::Cycle;
+use super::graph::cycle_finder::Cycle;
 use super::graph::kind;
 use super::phenomenon::{Order, Phenomenon};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};

@@ -4,6 +4,11 @@
 //! graphs of millions of vertices. petgraph's Tarjan is recursive and overflows the stack on long chains. Its Kosaraju
 //! is five times as slow (a test prints the ratio), and the tests compare the results.
 
+pub(crate) mod cycle_finder;
+pub(crate) mod cycles;
+pub(crate) mod fan_out;
+pub(crate) mod order;
+
 /// The kinds of edges in a dependency graph: why the later transaction comes after the earlier one. They are numbers, which
 /// take three bits of an edge; [`mask_of`] makes bit masks of them.
 pub(crate) mod kind {

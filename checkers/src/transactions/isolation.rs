@@ -1,7 +1,7 @@
 //! The consistency models of transactions, and which of them imply which.
 
 use super::phenomenon::{Order, Phenomenon};
-use super::saturate::ExecutionKind;
+use super::search::saturate::ExecutionKind;
 use crate::names::{did_you_mean, normalize};
 use std::fmt;
 use std::str::FromStr;

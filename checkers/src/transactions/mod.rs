@@ -19,36 +19,21 @@
 
 mod append;
 pub mod atomicity;
-pub(crate) mod bank;
-pub(crate) mod conditional_insert;
 mod cycle_analysis;
-mod cycle_finder;
-mod cycles;
 mod direct_anomalies;
 mod explainer;
-mod fan_out;
 mod graph;
-mod heuristic_order;
-pub(crate) mod insert_order;
 pub(crate) mod isolation;
-pub(crate) mod long_fork;
-pub(crate) mod monotonic;
-mod order;
 mod phenomenon;
-mod polygraph;
 mod recorder;
-mod refutation;
 mod register;
-mod saturate;
-mod schedule;
-mod snapshots;
+pub(crate) mod rules;
+pub(crate) mod search;
 #[cfg(test)]
 mod tests;
 mod timestamp_check;
-pub(crate) mod torn_commit;
 mod txn_report;
 mod txn_table;
-mod version_index;
 mod weaker_level;
 
 pub use append::ListAppend;

@@ -8,8 +8,8 @@
 
 use super::explainer::{self, Explainer};
 use super::phenomenon::Order;
-use super::saturate::ExecutionKind;
-use super::snapshots::{self, ExecutionStep, ObjectState, SnapshotError};
+use super::search::saturate::ExecutionKind;
+use super::search::snapshots::{self, ExecutionStep, ObjectState, SnapshotError};
 use super::txn_table::TxnTable;
 use crate::Report;
 use history::Stamp;

@@ -67,11 +67,8 @@ impl Statistics {
         };
         let mut latencies: Vec<u64> = history.ops().filter_map(took).collect();
         latencies.sort_unstable();
-        let at = |permille: usize| {
-            let place = (latencies.len() * permille).div_ceil(1000).max(1) - 1;
-            latencies[place] as f64 / 1e6
-        };
-        let latency = || Latency { p50: at(500), p95: at(950), p99: at(990), max: at(1000) };
+        let at = |share| history::quantile(&latencies, share).unwrap_or_default() as f64 / 1e6;
+        let latency = || Latency { p50: at(0.5), p95: at(0.95), p99: at(0.99), max: at(1.0) };
         Statistics {
             seconds: last.as_secs_f64(),
             main_seconds: main,

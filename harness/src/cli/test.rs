@@ -70,7 +70,7 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
     terminal::data(|| {
         let (path, analysis) = (run.run_directory.path.display().to_string(), &run.analysis);
-        json!({"verdict": analysis.verdict, "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis})
+        json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis})
     });
     let reproduce = format!("tribunal {}", command::quote_for_shell(&run.file.reproduce));
     github::publish(&run.file.title(), &run.analysis, Some(&reproduce));

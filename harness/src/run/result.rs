@@ -60,6 +60,17 @@ impl RunResult {
         self.analysis.verdict
     }
 
+    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
+    pub fn reason(&self) -> Option<String> {
+        self.decision().map(|(checker, what)| format!("{checker}: {what}"))
+    }
+
+    pub(crate) fn decision(&self) -> Option<(&str, &str)> {
+        let mut reports = self.analysis.reports.iter().filter(|report| report.verdict != Verdict::Valid);
+        let report = reports.find(|report| report.verdict == self.verdict())?;
+        Some((&report.checker, report.anomalies.first().map_or(&report.summary, |anomaly| &anomaly.name)))
+    }
+
     /// Fails a test unless the run is valid and the harness had no error.
     ///
     /// # Panics

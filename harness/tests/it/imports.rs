@@ -114,9 +114,7 @@ fn no_folders_of_a_crate_import_each_other() {
         assert!(!sources.is_empty(), "{}", folder.display());
         cycles.extend(in_cycles(&sources));
     }
-    // In `checkers`, sequential consistency is decided as an isolation level, and transactions with repeated values by the search
-    // for a linearization.
-    assert_eq!(cycles, ["consistency > transactions", "transactions > consistency"]);
+    assert_eq!(cycles, Vec::<String>::new());
 }
 
 #[test]

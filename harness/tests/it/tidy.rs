@@ -26,7 +26,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-agent", &["tribunal-history", LINUX]),
     ("tribunal-node", &["tribunal-history", "tribunal-protocols"]),
     ("tribunal-vm", &["tribunal-history", "tribunal-cluster", "tribunal-live", "tribunal-systems", LINUX]),
-    (LINUX, &[]),
+    (LINUX, &["tribunal-history"]),
     (CRYPTO, &[]),
     (TIERS, &[]),
     (HARNESS, &[]),

@@ -3,8 +3,8 @@
 //! In Jepsen a key or a value may be any Clojure value. Values that are not integers are named by their form, with
 //! maps and sets in sorted order and numbers in one notation.
 
-use super::lexer::{Node, Syntax, Tape};
 use super::names::NameKind;
+use super::syntax::lexer::{Node, Syntax, Tape};
 use std::fmt::Write;
 
 /// An EDN or JSON form (any value, such as a number, a string or a map), read as a key or a value.

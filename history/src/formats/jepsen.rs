@@ -4,20 +4,34 @@
 //! Operations of the nemesis are left out. The order of the records is the order of events. Their times are
 //! displayed, and are adjusted so that they never run backwards. What contradicts this reading is noted in [`Doubts`].
 
-use super::calls::{CallParser, Request};
-use super::dialect::{Dialect, Survey};
-use super::doubts::Doubts;
-use super::lexer::{Syntax, Tape};
+pub(crate) mod calls;
+pub(crate) mod dialect;
+pub(crate) mod doubts;
+pub(crate) mod operations;
+pub(crate) mod order;
+pub(crate) mod reasons;
+pub(crate) mod rebalance;
+pub(crate) mod record;
+pub(crate) mod replies;
+pub(crate) mod rows;
+pub(crate) mod stream;
+#[cfg(test)]
+pub(crate) mod tests;
+
 use super::numbering::{LabelUnit, Numbering, RecordLabels, SourceRecord};
-use super::order::IndexOrder;
-use super::record::{Record, RecordType, SourceProcess, natural};
-use super::rows::Rows;
-use super::stream::Stream;
+use super::syntax::lexer::{Syntax, Tape};
 use super::{Interpreted, Options, ReadError, Reader, Scanned, forms};
 use crate::jsonl::Torn;
 use crate::{CallKind, Event, Key, Time, TimedEvent};
+use calls::{CallParser, Request};
+use dialect::{Dialect, Survey};
+use doubts::Doubts;
+use order::IndexOrder;
+use record::{Record, RecordType, SourceProcess, natural};
+use rows::Rows;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
+use stream::Stream;
 
 /// The maximum number of records that are buffered until the dialect is known.
 const MAX_RECORDS: usize = 10_000;

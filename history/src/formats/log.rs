@@ -10,8 +10,9 @@ mod copies;
 mod line;
 mod written;
 
-use super::lexer::Tape;
-use super::{Options, ReadError, lines, times};
+use super::syntax::lexer::Tape;
+use super::syntax::{lines, times};
+use super::{Options, ReadError};
 use crate::jsonl::Torn;
 use crate::pieces::PieceSource;
 use copies::{CopyDetector, Occurrence};

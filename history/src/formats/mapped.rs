@@ -15,10 +15,11 @@ mod timeline;
 mod values;
 
 use super::jepsen::RecordConverter;
-use super::lexer::Tape;
 use super::numbering::LabelUnit;
+use super::syntax::lexer::Tape;
+use super::syntax::times;
 use super::vocabulary::{KEPT_FIELDS, Role};
-use super::{Interpreted, Mapping, OtherReading, ReadError, mapping, times};
+use super::{Interpreted, Mapping, OtherReading, ReadError, mapping};
 use crate::jsonl::Torn;
 use fields::Fields;
 use meaning::Entry;

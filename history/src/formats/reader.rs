@@ -1,8 +1,9 @@
 //! Reads files of records in two steps: a reader of syntax finds the records, and a mapping gives them meaning.
 
 use super::jepsen::RecordConverter;
-use super::lexer::{Syntax, Tape};
-use super::{Format, Mapping, Options, ReadError, Scanned, log, mapped, records, table};
+use super::syntax::lexer::{Syntax, Tape};
+use super::syntax::{records, table};
+use super::{Format, Mapping, Options, ReadError, Scanned, log, mapped};
 use crate::TimedEvent;
 use crate::jsonl::Torn;
 use crate::pieces::{Parallel, PieceSource, Sequential};

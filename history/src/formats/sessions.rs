@@ -1,5 +1,9 @@
 //! Builds histories from formats that only have sessions of transactions on registers, without times.
 
+pub(crate) mod awdit;
+pub(crate) mod dbcop;
+pub(crate) mod plume;
+
 use super::ReadError;
 use crate::{
     Call, Event, FailReason, Key, Mop, MopResult, NodeId, Outcome, ProcessId, Reply, Time, TimedEvent, Value,

@@ -1,4 +1,5 @@
 use super::*;
+use crate::formats::syntax::lexer;
 use crate::{Event, History, Rng, text};
 use std::io;
 

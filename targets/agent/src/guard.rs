@@ -8,16 +8,17 @@
 //! machine.
 
 use crate::AgentArgs;
+use crate::faults::disk;
+use crate::faults::resource_limit;
 use crate::node::LOG;
-use crate::resource_limit;
-use crate::{disk, service, systemd};
-use linux::process::{self, Process};
+use crate::{service, systemd};
+use linux::process;
 use nix::errno::Errno;
 use nix::sys::prctl::set_child_subreaper;
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, wait, waitpid};
 use nix::unistd::{Pid, dup2_stdin, dup2_stdout, setsid};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;

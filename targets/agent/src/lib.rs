@@ -8,30 +8,24 @@
 //! It reads requests on standard input and writes answers to standard output (see [`protocol`]); it opens no port.
 
 mod args;
-mod clock;
-mod data;
-mod disk;
 mod earlier_runs;
+mod faults;
 mod guard;
 mod node;
-mod node_faults;
-mod packet_faults;
 mod parent_death;
 mod probe;
 pub mod protocol;
 mod requests;
-mod resource_limit;
 mod service;
-mod source_addresses;
 mod systemd;
 
 pub use args::AgentArgs;
-pub use clock::{ClocksBeforeAfter, ProcessClocks};
-pub use data::DataDirectory;
-pub use disk::Disk;
 pub use earlier_runs::is_run_directory;
-pub use node_faults::NodeFaults;
-pub use resource_limit::Group;
+pub use faults::clock::{ClocksBeforeAfter, ProcessClocks};
+pub use faults::data::DataDirectory;
+pub use faults::disk::Disk;
+pub use faults::node_faults::NodeFaults;
+pub use faults::resource_limit::Group;
 
 use std::process::ExitCode;
 

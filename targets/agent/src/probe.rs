@@ -1,7 +1,7 @@
 //! Checks which faults work on this machine.
 
+use crate::faults::{packet_faults, resource_limit};
 use crate::protocol::Ability;
-use crate::{packet_faults, resource_limit};
 use history::FaultKind;
 use std::path::Path;
 

@@ -1,12 +1,13 @@
 //! Executes the controller's requests.
 
-use crate::disk;
+use crate::faults::disk;
+use crate::faults::node_faults::NodeFaults;
+use crate::faults::packet_faults::PacketFaults;
+use crate::faults::resource_limit::{self, Group};
+use crate::faults::source_addresses;
 use crate::node::Node;
-use crate::node_faults::NodeFaults;
-use crate::packet_faults::PacketFaults;
 use crate::protocol::{Answer, ProcessExit, ProcessState, Request};
-use crate::resource_limit::{self, Group};
-use crate::{earlier_runs, probe, source_addresses};
+use crate::{earlier_runs, probe};
 use linux::disk::DiskFaults;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -71,7 +72,9 @@ impl RequestHandler {
             }
             Request::Counts => self.packets.counts().map(Answer::Counts),
             Request::ChangeClock { pid, .. } => self.node.check_pid(pid).and_then(|_| self.fault(request)),
-            Request::Damage { .. } | Request::RestoreData => self.node.check_down().and_then(|()| self.fault(request)),
+            Request::Damage { .. } | Request::RestoreData => {
+                self.node.check_down().and_then(|()| self.fault(request))
+            }
             Request::LimitResources { pid, limit } => {
                 self.node.check_pid(pid)?;
                 self.faults.limit(pid, limit, Group::New(resource_limit::name("node")?))

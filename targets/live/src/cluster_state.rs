@@ -1,14 +1,14 @@
 //! The state of a running cluster.
 
-use crate::clock_faults::ClockFaults;
-use crate::data_corruption::DataCorruption;
+use crate::faults::clocks::ClockFaults;
+use crate::faults::data_corruption::DataCorruption;
+use crate::faults::disks::LossyDisks;
 use crate::faults::processes;
-use crate::lossy_disks::LossyDisks;
+use crate::faults::resource_limits::ResourceLimits;
 use crate::members::Members;
 use crate::message_logs;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
-use crate::resource_limits::ResourceLimits;
 use cluster::{ClusterEvent, HarnessError, NodeConfig, System};
 use history::{Call, CallId, Injection, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
 use nix::unistd::Pid;

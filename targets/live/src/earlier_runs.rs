@@ -55,7 +55,7 @@ fn refuse_leftovers_after(
 /// Removes the mounts and control groups of runs that have provably ended. What stays, such as that of another user, is not in
 /// the way: each run has its own directory and its own names.
 pub fn remove_leftovers() {
-    let _not_in_the_way = (linux::disk::remove_leftovers(), crate::resource_limits::clean());
+    let _not_in_the_way = (linux::disk::remove_leftovers(), crate::faults::resource_limits::clean());
 }
 
 #[cfg(test)]

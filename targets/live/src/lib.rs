@@ -21,52 +21,37 @@
 //!
 //! The runner uses the synchronous trait [`cluster::Cluster`]; the asynchronous runtime is private to this crate.
 
-mod clock_faults;
-mod clock_readings;
 mod cluster_state;
-mod data_corruption;
+mod control;
 mod docker;
 mod earlier_runs;
 mod faults;
 mod hosts;
 mod link;
 mod live_cluster;
-mod local_control;
-mod lossy_disks;
 mod members;
 mod message_logs;
-mod message_reader;
 mod network;
 mod node;
-mod node_control;
 mod platform;
 mod process;
-mod proxies;
 mod proxy;
-#[cfg(test)]
-mod refusing_control;
-mod resource_limits;
+pub(crate) mod run_id;
 #[cfg(test)]
 mod sleeper;
 #[cfg(feature = "ssh")]
 pub mod ssh;
-mod sync_count;
-mod tether;
-mod thread_delays;
-mod transit_queue;
-mod transport;
-mod wall_clock_offset;
 pub mod warden;
 mod worker;
 
+pub use control::node_control::NodeControl;
 pub use docker::LABEL as DOCKER_LABEL;
+pub use faults::resource_limits::clean as clean_groups;
 #[cfg(feature = "ssh")]
 pub use hosts::SshPlatform;
 pub use hosts::{ContainerizedSystem, DockerOptions, DockerPlatform, netns_ability};
 pub use live_cluster::LiveCluster;
-pub use node_control::NodeControl;
 pub use platform::{Hosts, Platform};
-pub use resource_limits::clean as clean_groups;
 
 /// Reverts the faults that killed runs have left in containers which this program did not create, for `tribunal clean`.
 /// Returns the name of each restored container.

@@ -3,11 +3,11 @@
 use crate::cluster_state::ClusterState;
 use crate::earlier_runs;
 use crate::faults;
+use crate::faults::resource_limits;
+use crate::faults::thread_delays::ThreadDelays;
 use crate::message_logs;
 use crate::node::{EXIT_TIMEOUT, Node};
 use crate::platform::Platform;
-use crate::resource_limits;
-use crate::thread_delays::ThreadDelays;
 use crate::worker::{self, Job};
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,

@@ -1,14 +1,14 @@
 //! Starts, signals, observes and reaps the processes of one node.
 
 mod process_state;
+pub(crate) mod sync_count;
+pub(crate) mod wall_clock_offset;
 
 pub use process_state::{NodeProcess, ProcessState, Serving};
 
+use crate::control::node_control::NodeControl;
 use crate::members::JoinedCluster;
-use crate::node_control::NodeControl;
 use crate::platform::{ChildProcess, Hosts};
-use crate::sync_count::SyncCount;
-use crate::wall_clock_offset::WallClockOffset;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
 use history::{Membership, NodeId};
 use linux::log_file;
@@ -24,9 +24,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use sync_count::SyncCount;
 use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
+use wall_clock_offset::WallClockOffset;
 
 /// How long a container engine may take to report that a container has exited, after its process has ended. It may take as long
 /// again to report the exit status, or to remove the container.

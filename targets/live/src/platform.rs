@@ -1,8 +1,8 @@
 //! The interfaces of the platforms that nodes run on, and of the hosts of one cluster.
 
+use crate::control::local_control::LocalControl;
+use crate::control::node_control::NodeControl;
 use crate::network::Network;
-use crate::local_control::LocalControl;
-use crate::node_control::NodeControl;
 use crate::process;
 use crate::proxy::Proxy;
 use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports};

@@ -5,11 +5,14 @@
 //! messages, each proxy carries one direction only, message by message. Otherwise it carries both directions of the
 //! connections that `a` opens, chunk by chunk.
 
+pub(crate) mod message_reader;
+pub(crate) mod proxies;
+pub(crate) mod transit_queue;
+
 use crate::link::ProxiedLink;
-use crate::message_reader::MessageReader;
-use crate::transit_queue::TransitQueue;
 use bytes::Bytes;
 use cluster::Framing;
+use message_reader::MessageReader;
 use std::future::Future;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,6 +24,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep_until, timeout};
+use transit_queue::TransitQueue;
 
 /// Receives the current address of a node; `None` while the node is down.
 pub type AddressReceiver = watch::Receiver<Option<SocketAddr>>;

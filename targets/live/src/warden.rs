@@ -11,7 +11,7 @@
 //! undo logs for existing containers (`docker/undo_log.rs`).
 
 use crate::docker::{self, Engine};
-use crate::resource_limits;
+use crate::faults::resource_limits;
 use cluster::HarnessError;
 use linux::disk::{self, DiskError};
 use linux::process::Process;

@@ -8,20 +8,16 @@
 
 mod any_protocol;
 mod args;
-mod clients;
-mod control;
 mod driver;
 mod error;
 mod event;
-mod frames;
 mod lease;
-mod listeners;
 mod log_writer;
 mod message_log;
 mod node;
 mod outbox;
 mod parent;
-mod peers;
+mod sockets;
 mod wal;
 
 #[cfg(test)]

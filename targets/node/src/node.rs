@@ -3,12 +3,13 @@
 use crate::any_protocol::{AnyDriver, AnyProtocol, Boot, Step};
 use crate::event::Event;
 use crate::lease::Lease;
-use crate::listeners::Listeners;
 use crate::log_writer::{self, WriteResults};
 use crate::message_log::{MessageLog, WallClock};
 use crate::outbox::Outbox;
+use crate::sockets::listeners::Listeners;
+use crate::sockets::{clients, control, peers};
 use crate::wal::{Wal, WalError};
-use crate::{NodeArgs, NodeError, clients, control, peers};
+use crate::{NodeArgs, NodeError};
 use history::{Rng, Time};
 use protocols::rpc::StatusReport;
 use protocols::{Bug, Role, Status};

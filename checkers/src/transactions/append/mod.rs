@@ -22,7 +22,7 @@
 //! reported, and every edge of it is explained.
 //!
 //! If a history has snapshots but no serial order, the order of appends that were never read may matter. It is
-//! searched for, which is NP-complete ([`polygraph`](super::polygraph)).
+//! searched for, which is NP-complete ([`polygraph`](super::search::polygraph)).
 
 mod explain_lists;
 mod lists;
@@ -35,13 +35,14 @@ use super::Isolation;
 use super::cycle_analysis::CycleAnalysis;
 use super::direct_anomalies::DirectAnomalies;
 use super::graph::Edge;
+use super::graph::order;
 use super::phenomenon::Phenomenon;
-use super::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
 use super::recorder::{OnlineTxnChecker, TxnChecker, TxnRecorder};
-use super::saturate::ExecutionKind;
+use super::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
+use super::search::saturate::ExecutionKind;
 use super::timestamp_check::TimestampCheck;
 use super::txn_report::{ReportBuilder, checker_bug_message};
-use super::{explainer, order, weaker_level};
+use super::{explainer, weaker_level};
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use explain_lists::ListExplainer;

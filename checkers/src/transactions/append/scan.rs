@@ -4,7 +4,7 @@ use super::lists::ListReadResult;
 use super::recorded::RecordedLists;
 use super::versions::ListVersions;
 use crate::transactions::direct_anomalies::{DirectAnomalies, DirectAnomaly, NONE};
-use crate::transactions::fan_out::FanOut;
+use crate::transactions::graph::fan_out::FanOut;
 use crate::transactions::graph::{Edge, kind};
 use crate::transactions::phenomenon::Phenomenon;
 use crate::transactions::txn_table::{TxnOutcome, UNREAD};

@@ -14,8 +14,8 @@
 //!   concurrent writers of one object may all commit. NP-complete, like snapshot isolation and serializability (each
 //!   plain, with session order or with real time). A serial order is looked for by execution first ([`serial_order`]), in
 //!   little more time than it takes to read the history. If none is found, the order of the versions is searched for
-//!   ([`polygraph`](super::polygraph)) within the budget, beyond which the verdict is unknown. Every order found is
-//!   executed again as a proof, and every negative answer is verified ([`refutation`](super::refutation)).
+//!   ([`polygraph`](super::search::polygraph)) within the budget, beyond which the verdict is unknown. Every order found is
+//!   executed again as a proof, and every negative answer is verified ([`refutation`](super::search::refutation)).
 //! * Every other model is valid if none of its anomalies was found, which is a necessary condition only.
 
 mod explain_registers;
@@ -29,18 +29,19 @@ mod weak;
 use super::Isolation;
 use super::cycle_analysis::CycleAnalysis;
 use super::direct_anomalies::{DirectAnomalies, NONE};
-use super::fan_out::FanOut;
+use super::graph::fan_out::FanOut;
+use super::graph::order;
 use super::graph::{Edge, kind};
-use super::heuristic_order;
 use super::phenomenon::{Order, Phenomenon};
-use super::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
 use super::recorder::{OnlineTxnChecker, TxnChecker, TxnRecorder};
-use super::saturate::ExecutionKind;
+use super::search::heuristic_order;
+use super::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
+use super::search::saturate::ExecutionKind;
+use super::search::version_index::VersionIndex;
 use super::timestamp_check::TimestampCheck;
 use super::txn_report::{ReportBuilder, checker_bug_message};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
-use super::version_index::VersionIndex;
-use super::{explainer, order, weaker_level};
+use super::{explainer, weaker_level};
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use explain_registers::RegisterExplainer;
@@ -290,7 +291,7 @@ impl RwRegister {
 #[cfg(test)]
 pub(super) fn explains_snapshots(
     history: &History,
-    steps: &[super::snapshots::ExecutionStep],
+    steps: &[super::search::snapshots::ExecutionStep],
     promised: (ExecutionKind, Order),
 ) -> bool {
     let recorded = RecordedRegisters::of(history);

@@ -2,8 +2,8 @@
 
 use super::recorded::RecordedRegisters;
 use crate::transactions::phenomenon::Order;
-use crate::transactions::saturate::ExecutionKind;
-use crate::transactions::snapshots::{self, ExecutionStep, ObjectState};
+use crate::transactions::search::saturate::ExecutionKind;
+use crate::transactions::search::snapshots::{self, ExecutionStep, ObjectState};
 use crate::transactions::txn_table::{MicroOp, NEVER, TxnOutcome, UNREAD};
 use history::Value;
 

@@ -6,9 +6,9 @@ use super::versions::RegisterVersions;
 use crate::Budget;
 use crate::transactions::direct_anomalies::NONE;
 use crate::transactions::phenomenon::Order;
-use crate::transactions::schedule;
+use crate::transactions::search::schedule;
+use crate::transactions::search::version_index::{Rows, VersionIndex};
 use crate::transactions::txn_table::TxnTable;
-use crate::transactions::version_index::{Rows, VersionIndex};
 use history::Value;
 
 /// Returns a serial order of the transactions that explains every read and respects `respects`, after executing it

@@ -10,8 +10,8 @@
 use super::recorded::RecordedRegisters;
 use super::versions::RegisterVersions;
 use crate::Budget;
-use crate::transactions::cycle_finder::{Cycle, CycleFinder};
-use crate::transactions::cycles::{CycleFinding, mask};
+use crate::transactions::graph::cycle_finder::{Cycle, CycleFinder};
+use crate::transactions::graph::cycles::{CycleFinding, mask};
 use crate::transactions::graph::{Edge, Graph, kind};
 use crate::transactions::phenomenon::{Class, Order, Phenomenon};
 use rustc_hash::FxHashMap;

@@ -4,11 +4,11 @@ use super::{cases, tally};
 use crate::Budget;
 use crate::transactions::graph::{Edge, kind};
 use crate::transactions::phenomenon::Order;
-use crate::transactions::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
-use crate::transactions::refutation::core;
 use crate::transactions::register::explains_snapshots;
-use crate::transactions::saturate::{CycleRule, ExecutionKind, ForbiddenCycle};
-use crate::transactions::snapshots::ExecutionStep;
+use crate::transactions::search::polygraph::{Polygraph, PolygraphResult, Version, VersionGroup};
+use crate::transactions::search::refutation::core;
+use crate::transactions::search::saturate::{CycleRule, ExecutionKind, ForbiddenCycle};
+use crate::transactions::search::snapshots::ExecutionStep;
 use history::{Rng, text};
 
 /// The known dependencies and the versions to be ordered.

@@ -146,8 +146,7 @@ fn recovery(history: &History, fault: Time) -> Option<Duration> {
 /// Returns the quantile at `share`, where 0.5 is the median; `None` if there are no values.
 pub fn quantile(mut values: Vec<f64>, share: f64) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
-    let place = ((values.len() as f64 * share).ceil() as usize).max(1) - 1;
-    values.get(place).copied()
+    history::quantile(&values, share)
 }
 
 /// Counts the operations that failed or have an unknown outcome, by their outcome in words. Digits are left out of the words,

@@ -222,7 +222,7 @@ fn measure_system(
             }
             if verdict > worst {
                 worst = verdict;
-                measured.verdict = format!("{verdict}: {}", reason_of(&result));
+                measured.verdict = format!("{verdict}: {}", result.decision().unwrap_or_default().1);
             }
         }
         // Other runs are measured and not kept. After a failed cleanup, the directory may contain a mount.
@@ -264,14 +264,6 @@ impl SystemMeasurement {
             *self.reasons.entry(reason).or_default() += count;
         }
     }
-}
-
-/// Returns the first anomaly of a run, or why it is undecided.
-fn reason_of(result: &RunResult) -> String {
-    let reports = &result.analysis.reports;
-    let decided = reports.iter().find(|report| report.verdict == result.analysis.verdict);
-    let name = |report: &checkers::Report| report.anomalies.first().map(|anomaly| anomaly.name.clone());
-    decided.map(|report| name(report).unwrap_or_else(|| report.summary.clone())).unwrap_or_default()
 }
 
 /// Checks that the result does not replace the baseline, since a value that became worse would be reported only once.

@@ -2,7 +2,7 @@
 
 use super::Comparison;
 use super::measure::{Metric, quantile};
-use crate::report::markup::escaped;
+use crate::report::markup;
 use crate::spec::command::quote_for_shell;
 use std::fmt::Write;
 
@@ -90,34 +90,18 @@ pub fn text(comparison: &Comparison) -> String {
 
 /// Returns the table of a comparison as an HTML page, with a bar for each value.
 pub fn html(comparison: &Comparison) -> String {
-    let mut body = String::from("<table><tr><th></th>");
-    for system in &comparison.systems {
-        let _ = write!(body, "<th>{}</th>", escaped(&system.system));
-    }
-    body.push_str("</tr>");
-    for (name, cells) in rows(comparison) {
+    let with_bars = |(name, cells): (String, Vec<String>)| {
         let metric = Metric::ALL.into_iter().find(|metric| metric.name() == name);
         let half = |system: &super::SystemMeasurement| quantile(system.values.get(&metric?)?.clone(), 0.5);
         let values: Vec<Option<f64>> = comparison.systems.iter().map(half).collect();
         let most = values.iter().flatten().copied().fold(0.0, f64::max);
-        let _ = write!(body, "<tr><td>{}</td>", escaped(&name));
-        for (cell, value) in cells.iter().zip(values) {
-            let share = value.filter(|_| most > 0.0).map(|value| 100.0 * value / most);
-            let bar = share.map(|share| {
-                format!("<div style=\"height: 5px; width: {share:.0}%; background: var(--accent)\"></div>")
-            });
-            let _ = write!(body, "<td>{}{}</td>", escaped(cell), bar.unwrap_or_default());
-        }
-        body.push_str("</tr>\n");
-    }
-    let options = escaped(&quote_for_shell(&comparison.options));
-    format!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>Comparison</title><style>{}\
-         td, th, td:last-child, th:last-child {{ white-space: normal; width: auto; }}</style></head><body><main>\
-         <h1>Comparison</h1><p>The same operations, rate, seeds and faults for every system: median and range of all runs. \
-         Options: <code>{options}</code></p>{body}</table></main></body></html>\n",
-        include_str!("../../report/page/page.css")
-    )
+        let percent =
+            |value: Option<f64>| Some((100.0 * value.filter(|_| most > 0.0)? / most).round() as u32);
+        (name, cells.into_iter().zip(values.into_iter().map(percent)).collect::<Vec<_>>())
+    };
+    let rows: Vec<_> = rows(comparison).into_iter().map(with_bars).collect();
+    let (options, systems) = (quote_for_shell(&comparison.options), &comparison.systems);
+    markup::page("Comparison", include_str!("page.html"), minijinja::context! { options, systems, rows })
 }
 
 #[cfg(test)]

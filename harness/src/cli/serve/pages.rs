@@ -2,14 +2,13 @@
 
 use crate::cli::args::ServeArgs;
 use crate::cli::runs::{count_states, megabytes};
-use crate::report::markup::escaped;
+use crate::report::markup::page;
 use crate::store::runs::ListedRun;
+use minijinja::context;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 use std::path::{self, Path};
 
-const STYLE: &str = include_str!("../../report/page/page.css");
 /// The title of the list of runs.
 const TITLE: &str = "Runs of Tribunal";
 
@@ -43,24 +42,12 @@ pub fn list_address(directory: &Path, args: &ServeArgs) -> String {
         }
     }
 }
-
-fn page(title: &str, body: &str) -> String {
-    format!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}</title>\
-         <meta name=\"viewport\" content=\"width=device-width\"><style>{STYLE}</style></head><body><main>\
-         <h1>{title}</h1>\n{body}</main></body></html>\n"
-    )
-}
-
 /// Returns the web page for a store without runs, which may not exist yet.
 pub fn no_runs(args: &ServeArgs) -> String {
     let store = path::absolute(&args.store).unwrap_or_else(|_| args.store.clone()).display().to_string();
-    let body = format!(
-        "<p>There are no runs yet. They will appear here when <code>tribunal test</code> stores them in \
-         <code>{}</code>.</p>",
-        escaped(&store)
-    );
-    page(TITLE, &body)
+    let body = "<p>There are no runs yet. They will appear here when <code>tribunal test</code> stores them in \
+                <code>{{ store }}</code>.</p>";
+    page(TITLE, body, context! { store })
 }
 
 /// Returns the web page with the list of runs, and of the sweeps that have kept other runs. `query`, the part of its address
@@ -78,118 +65,53 @@ pub fn list(runs: &[ListedRun], sweeps: &[Vec<ListedRun>], query: &str, args: &S
             && wants("verdict", &run.state())
             && run.test.started >= since
     });
-    let mut body = String::new();
-    if let Some(sweep) = wanted.get("sweep").map(|name| escaped(name)) {
-        let _ = write!(
-            body,
-            "<p>Runs that the sweep {sweep} has kept. <a href=\"/\">Other runs</a></p><form class=\"row\">\
-             <input type=\"hidden\" name=\"sweep\" value=\"{sweep}\">"
-        );
-    } else {
-        body.push_str("<form class=\"row\">");
-    }
     let values = |value: fn(&ListedRun) -> String| runs.iter().map(value).collect::<BTreeSet<String>>();
-    for (field, values) in [
+    let filters = [
         ("system", values(|run| run.test.system.clone())),
         ("workload", values(|run| run.test.workload.clone())),
         ("verdict", values(ListedRun::state)),
-    ] {
-        let _ = write!(body, "<label>{field} <select name=\"{field}\"><option value=\"\">all</option>");
-        for value in values {
-            let selected = if wanted.get(field) == Some(&value) { " selected" } else { "" };
-            let _ = write!(body, "<option{selected}>{}</option>", escaped(&value));
-        }
-        body.push_str("</select></label>");
-    }
-    let date = escaped(wanted.get("since").map_or("", String::as_str));
-    let _ = write!(
-        body,
-        "<label>since <input type=\"date\" name=\"since\" value=\"{date}\"></label><button>show</button></form>\n\
-         <form action=\"/compare\"><table><tr><th></th><th>verdict</th><th>system</th><th>on</th><th>workload</th>\
-         <th>seed</th><th>bug</th><th class=\"number\">size</th><th>run</th></tr>\n"
-    );
-    shown.for_each(|run| push_row(&mut body, run, args));
-    body.push_str("</table><p><button>compare two selected runs</button></p></form>\n");
-    push_sweeps(&mut body, sweeps, args);
-    page(TITLE, &body)
-}
-
-/// Adds a row for each sweep that has kept runs, with a link to their list.
-fn push_sweeps(body: &mut String, sweeps: &[Vec<ListedRun>], args: &ServeArgs) {
-    let mut rows = String::new();
-    for (first, runs) in sweeps.iter().filter_map(|runs| Some((runs.first()?, runs))) {
-        let _ = writeln!(
-            rows,
-            "<tr><td>{}</td><td class=\"number\">{}</td><td><a href=\"{}\">{}</a></td></tr>",
-            count_states(runs),
-            megabytes(runs.iter().map(|run| run.bytes).sum()),
-            escaped(&list_address(&first.store, args)),
-            escaped(&place(&first.store, args)),
-        );
-    }
-    if !rows.is_empty() {
-        let titles = "<tr><th>runs</th><th class=\"number\">size</th><th>sweep</th></tr>";
-        let _ = write!(body, "<h2>Sweeps</h2><table>{titles}\n{rows}</table>\n");
-    }
-}
-
-fn push_row(body: &mut String, run: &ListedRun, args: &ServeArgs) {
-    let place = place(&run.run_directory.path, args);
-    let (address, place, state, test) = (run_address(&place), escaped(&place), run.state(), &run.test);
-    let delete = if args.allow_delete {
-        format!(
-            "<button formmethod=\"post\" formaction=\"/delete\" name=\"delete\" value=\"{place}\">delete</button> "
+    ];
+    let sweep = |runs: &Vec<ListedRun>| {
+        let (store, size) = (&runs.first()?.store, megabytes(runs.iter().map(|run| run.bytes).sum()));
+        Some(
+            context! { size, states => count_states(runs), address => list_address(store, args), place => place(store, args) },
         )
-    } else {
-        String::new()
     };
-    let _ = writeln!(
-        body,
-        "<tr><td><input type=\"checkbox\" name=\"run\" value=\"{place}\" aria-label=\"compare {place}\"></td>\
-         <td>{state}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td>{}</td><td class=\"number\">{}</td>\
-         <td>{delete}<a href=\"{address}\">{place}</a></td></tr>",
-        escaped(&test.system),
-        escaped(&test.target),
-        escaped(&test.workload),
+    let (runs, sweeps): (Vec<_>, Vec<_>) =
+        (shown.map(|run| row(run, args)).collect(), sweeps.iter().filter_map(sweep).collect());
+    page(
+        TITLE,
+        include_str!("list.html"),
+        context! { wanted, filters, runs, sweeps, can_delete => args.allow_delete },
+    )
+}
+
+/// Returns what the templates show of a run.
+fn row(run: &ListedRun, args: &ServeArgs) -> minijinja::Value {
+    let (place, test) = (place(&run.run_directory.path, args), &run.test);
+    let cells = (
+        run.state(),
+        &test.system,
+        &test.target,
+        &test.workload,
         test.seed,
-        escaped(test.bug.as_deref().unwrap_or_default()),
-        megabytes(run.bytes),
+        test.bug.as_deref().unwrap_or_default(),
     );
+    context! { cells, size => megabytes(run.bytes), address => run_address(&place), place }
 }
 
 /// Returns the web page with two runs side by side and the differences of their configurations; without two runs, the page asks
 /// for them.
 pub fn comparison(runs: &[ListedRun], args: &ServeArgs) -> String {
-    let [one, other] = runs else {
-        return page("Compare two runs", "<p>Select two runs in the <a href=\"/\">list</a>.</p>");
-    };
-    let fields = [one, other].map(|run| match serde_json::to_value(&run.test) {
-        Ok(Value::Object(fields)) => fields,
-        _ => Map::new(),
-    });
-    // Some settings are in the file only if they differ from their defaults.
-    let names: BTreeSet<&String> = fields.iter().flat_map(Map::keys).collect();
-    let mut body = String::from("<table><tr><th>setting</th><th>left</th><th>right</th></tr>");
-    for name in names.into_iter().filter(|name| !["argv", "again", "started"].contains(&name.as_str())) {
-        let [left, right] = fields.each_ref().map(|fields| fields.get(name).filter(|value| !value.is_null()));
-        if left != right {
-            let [left, right] =
-                [left, right].map(|value| escaped(&value.map(Value::to_string).unwrap_or_default()));
-            let _ = writeln!(body, "<tr><td>{}</td><td>{left}</td><td>{right}</td></tr>", escaped(name));
-        }
-    }
-    body.push_str("</table><div style=\"display: flex; gap: 8px; margin-top: 12px\">");
-    for run in [one, other] {
-        let place = place(&run.run_directory.path, args);
-        let (address, place) = (run_address(&place), escaped(&place));
-        let _ = write!(
-            body,
-            "<iframe src=\"{address}\" title=\"{place}\" style=\"width: 50%; height: 80vh; border: 1px solid var(--line)\">\
-             </iframe>"
-        );
-    }
-    body.push_str("</div>");
-    page("Compare two runs", &body)
+    let fields = [0, 1]
+        .map(|side| runs.get(side).and_then(|run| serde_json::to_value(&run.test).ok()).unwrap_or_default());
+    let names: BTreeSet<&String> = fields.iter().filter_map(Value::as_object).flat_map(Map::keys).collect();
+    let text = |value: &Value| if value.is_null() { String::new() } else { value.to_string() };
+    let names = names.into_iter().filter(|name| !["argv", "again", "started"].contains(&name.as_str()));
+    let settings = names.map(|name| (name, text(&fields[0][name]), text(&fields[1][name])));
+    let settings: Vec<_> = settings.filter(|(_, left, right)| left != right).collect();
+    let runs: Vec<_> = runs.iter().map(|run| row(run, args)).collect();
+    page("Compare two runs", include_str!("comparison.html"), context! { settings, runs })
 }
 
 #[cfg(test)]

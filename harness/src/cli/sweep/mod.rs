@@ -1,16 +1,15 @@
 //! `tribunal sweep`: runs many tests and groups their anomalies.
 //!
-//! Each test is a process of its own with its own store, so that one that crashes or is killed does not affect others.
-//! Simulated tests run in this process and without files first, which takes a fraction of the time; only those that are not valid need a
-//! process and a run directory. The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the
-//! tests that have none, or only an error.
+//! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that have none, or only an
+//! error.
 
 mod detection;
+mod executor;
 pub mod kept_runs;
 mod plan;
 mod results;
 
-use crate::cli::args::{MergeArgs, SweepArgs, Target, TestArgs};
+use crate::cli::args::{MergeArgs, SweepArgs};
 use crate::cli::exit::Exit;
 use crate::cli::recorded::trust;
 use crate::cli::shrink;
@@ -18,21 +17,18 @@ use crate::cli::terminal;
 use crate::cli::terminal::github;
 use crate::cli::terminal::progress;
 use crate::cli::terminal::signals;
-use crate::run::{Simulated, Test};
 use crate::spec::passwords;
 use crate::store::run_directory::create_numbered;
-use crate::store::runs;
 use crate::store::seal::seal;
-use checkers::Verdict;
 use cluster::HarnessError;
+use executor::Ended;
 use plan::SweepPlan;
 use results::{ResultsFile, TestLine};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -345,50 +341,20 @@ impl Sweep {
         }
     }
 
-    /// Runs one test in its own store, which is deleted if the verdict is valid.
+    /// Runs one test in a store of its own.
     fn test(&self, number: usize, test: &[String], stop: &AtomicBool) -> Result<TestLine, HarnessError> {
-        let store = self.directory.join(kept_runs::TESTS).join((number + 1).to_string());
-        let begun = Instant::now();
-        // An earlier attempt may have been killed.
-        let _ = fs::remove_dir_all(&store);
-        let shown = passwords::hide(test);
-        let is_valid = match simulate(test, &store) {
-            // No process repeats the test after Ctrl-C, so what it has recorded is kept.
-            Some((test, result)) if stop.load(Ordering::Relaxed) && result.verdict == Verdict::Invalid => {
-                let (run, seconds) = (keep(&test, &result)?, begun.elapsed().as_secs_f64());
-                let (verdict, what) = (Verdict::Invalid.to_string(), reason(&run, Verdict::Invalid));
-                return Ok(TestLine { test: shown, verdict, what, run: Some(run), seconds });
-            }
-            Some((_, result)) => result.verdict == Verdict::Valid && result.failure.is_none(),
-            None => false,
-        };
-        // After Ctrl-C no other result is used.
-        if is_valid || stop.load(Ordering::Relaxed) {
-            let (verdict, what) = ("valid".to_owned(), String::new());
-            let seconds = begun.elapsed().as_secs_f64();
-            return Ok(TestLine { test: shown, verdict, what, run: None, seconds });
-        }
-        let output = tribunal(test, &store, stop)?;
-        let failed = |why: &str| HarnessError::new(format!("run `tribunal {}`", shown.join(" ")), why);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        if output.status.code() == Some(254) {
-            return Err(failed(errors.trim().trim_start_matches("tribunal: ")));
-        }
-        let run = runs::all(&store).ok().and_then(|runs| runs.into_iter().next());
-        let verdict = run.as_ref().and_then(|run| run.verdict);
-        let (verdict, what) = match (output.status.code(), verdict) {
-            (Some(0..=2), Some(verdict)) => {
-                let what =
-                    run.as_ref().map(|run| reason(&run.run_directory.path, verdict)).unwrap_or_default();
-                (verdict.to_string(), what)
-            }
-            _ => ("error".to_owned(), last_error(&errors).to_owned()),
-        };
-        let run = run.map(|run| run.run_directory.path).filter(|_| verdict != "valid");
-        if verdict == "valid" {
-            let _ = fs::remove_dir_all(&store);
-        }
-        Ok(TestLine { test: shown, verdict, what, run, seconds: begun.elapsed().as_secs_f64() })
+        let (store, begun) =
+            (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
+        let Ended { verdict, reason, error, run } = executor::execute(test, &store, stop)?;
+        // Advice follows on other lines.
+        let error = error.and_then(|error| error.lines().next().map(str::to_owned));
+        Ok(TestLine {
+            test: passwords::hide(test),
+            verdict: verdict.map_or_else(|| "error".to_owned(), |verdict| verdict.to_string()),
+            what: if verdict.is_some() { reason } else { error }.unwrap_or_default(),
+            run,
+            seconds: begun.elapsed().as_secs_f64(),
+        })
     }
 
     /// Shrinks the first simulated run of each group until `stop` becomes true. Returns the results by the names of the groups,
@@ -425,61 +391,6 @@ fn simulated_anomalies(results: &[TestLine]) -> Vec<(String, &TestLine)> {
         Some((name, simulated))
     });
     first.collect()
-}
-
-/// Runs a test in this process, if it is a simulated one. Returns `None` for others, and after an error or a panic: a process
-/// that repeats the test finds out why.
-fn simulate(test: &[String], store: &Path) -> Option<(Test, Simulated)> {
-    let args = TestArgs::parse(test).ok().filter(|args| args.on == Target::Sim)?;
-    let test = Test::from(args.spec().ok()?).with(|spec| store.clone_into(&mut spec.store));
-    let stop = signals::stop_flag().ok()?;
-    let result = catch_unwind(AssertUnwindSafe(|| test.simulate(&stop))).ok()?.ok()?;
-    Some((test, result))
-}
-
-/// Writes a simulated run into a run directory, and returns that.
-fn keep(test: &Test, simulated: &Simulated) -> Result<PathBuf, HarnessError> {
-    let mut result = test.prepare()?.adopt(&simulated.history)?;
-    if let Err(error) = result.write() {
-        terminal::warn(&error.to_string());
-    }
-    Ok(result.run_directory.path)
-}
-
-/// Runs this program with these arguments, and ends it early when `stop` becomes true.
-fn tribunal(words: &[String], store: &Path, stop: &AtomicBool) -> Result<Output, HarnessError> {
-    let failed = |error: std::io::Error| HarnessError::new("start another process of Tribunal", error);
-    let mut command = Command::new(std::env::current_exe().map_err(failed)?);
-    command.args(words).arg("--store").arg(store);
-    // The user may have given it too, and it is refused twice.
-    let is_quiet = words.iter().any(|word| word == "--quiet" || word == "-q");
-    if !is_quiet {
-        command.arg("--quiet");
-    }
-    // Groups of anomalies become annotations, not runs.
-    command.env_remove("GITHUB_ACTIONS");
-    signals::run_until_stopped(&mut command, stop).map_err(failed)
-}
-
-/// Returns the error that ended a test, from its error output. Warnings and less serious errors may precede it, and advice may
-/// follow.
-fn last_error(output: &str) -> &str {
-    let is_error = |line: &&str| line.starts_with("tribunal: cannot ") || line.contains(" panicked at ");
-    let error = output.lines().rfind(is_error).or_else(|| output.lines().next());
-    error.map_or("it ended without a message", |line| line.trim_start_matches("tribunal: "))
-}
-
-/// Returns the checker that decided the verdict of a run, with its first anomaly or its reason.
-fn reason(run: &Path, verdict: Verdict) -> String {
-    let text = fs::read(run.join("verdict.json")).unwrap_or_default();
-    let json: Value = serde_json::from_slice(&text).unwrap_or_default();
-    let reports = json["reports"].as_array().cloned().unwrap_or_default();
-    let decided = reports.iter().find(|report| report["verdict"] == verdict.to_string().as_str());
-    let decided = decided.filter(|_| verdict != Verdict::Valid);
-    decided.map_or_else(String::new, |report| {
-        let what = report["anomalies"][0]["name"].as_str().or(report["summary"].as_str()).unwrap_or_default();
-        format!("{}: {what}", report["checker"].as_str().unwrap_or_default())
-    })
 }
 
 #[cfg(test)]
@@ -593,25 +504,5 @@ mod tests {
         let kept = results::read(&sweep.directory).unwrap();
         assert!(kept.len() == 1 && kept[0].verdict == "invalid" && kept[0].run == line.run, "{kept:?}");
         assert_eq!((state.left.len(), state.invalid), (3, 1), "the others run again");
-    }
-
-    #[test]
-    fn the_reason_of_an_error_is_no_warning() {
-        for (output, reason) in [
-            ("", "it ended without a message"),
-            ("Killed\n", "Killed"),
-            (
-                "tribunal: --rate has no effect with --operations\n2026-03-14T09:26:53Z  WARN live: slow\n\
-                 tribunal: cannot stop node n1: it is gone\n  This does not affect the verdict.\n\
-                 tribunal: cannot start node n2: No such file\n  Install etcd.\n",
-                "cannot start node n2: No such file",
-            ),
-            (
-                "tribunal: cannot point latest to this run: it exists\nthread 'main' panicked at a.rs:1:2:\nno\n",
-                "thread 'main' panicked at a.rs:1:2:",
-            ),
-        ] {
-            assert_eq!(last_error(output), reason);
-        }
     }
 }

@@ -129,7 +129,7 @@ impl SweepPlan {
         }
     }
 
-    /// Returns the arguments of each test that this sweep runs, without `--store` and `--quiet`.
+    /// Returns the arguments of each test that this sweep runs, without `--store`.
     ///
     /// # Errors
     /// If the seeds are invalid.
@@ -223,6 +223,7 @@ impl Combination {
         for (flag, advice) in [
             ("--seed", "Choose the seeds with --seeds, or in the suite."),
             ("--store", "Use the option --store of `tribunal sweep`."),
+            ("--json", "Use the option --json of `tribunal sweep`."),
         ] {
             if self.options.iter().any(|option| option.split('=').next() == Some(flag)) {
                 let why = "the sweep sets it for each of them";

@@ -1,6 +1,6 @@
 //! Parses one line of a log.
 
-use super::super::lexer::{Node, Syntax, Tape, first_form};
+use crate::formats::syntax::lexer::{Node, Syntax, Tape, first_form};
 use serde::Deserialize;
 use std::borrow::Cow;
 
@@ -97,7 +97,7 @@ pub(super) fn operation(line: &[u8]) -> Result<Option<Found<'_>>, String> {
         after_logger(line).map(|operation| (Origin::Logger, Cow::Borrowed(operation)))
     };
     if let Some((_, operation)) = &found {
-        str::from_utf8(operation).map_err(|_| super::super::encoding::NOT_UTF8.to_owned())?;
+        str::from_utf8(operation).map_err(|_| crate::formats::syntax::encoding::NOT_UTF8.to_owned())?;
     }
     Ok(found)
 }

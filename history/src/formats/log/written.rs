@@ -4,8 +4,8 @@
 //! unless no written value starts with `4` and continues. Then the read returned either `4` or a value that was never
 //! written, and the verdict is the same.
 
-use super::super::prefixes::Prefixes;
 use super::line::LoggedOperation;
+use crate::formats::syntax::prefixes::Prefixes;
 
 /// The functions that write the values that reads return.
 const WRITES: [&[u8]; 3] = [b":write", b":cas", b":enqueue"];

@@ -1,7 +1,7 @@
 //! Finds records inside a wrapper, such as `{"operations": […]}` or an export of OpenTelemetry.
 
-use super::super::lexer::{Node, Tape};
 use super::super::vocabulary::plain;
+use crate::formats::syntax::lexer::{Node, Tape};
 
 /// The fields whose elements are records, or wrap records.
 const LISTS: [&str; 8] =

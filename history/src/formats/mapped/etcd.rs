@@ -3,9 +3,9 @@
 //! Each request becomes the reads, writes and deletions of single keys that it shows. They are checked as registers. That
 //! finds fewer anomalies than etcd's own model, which also knows revisions, but none that is not there.
 
-use super::super::lexer::{Node, Tape};
 use super::Notes;
 use super::envelopes::field;
+use crate::formats::syntax::lexer::{Node, Tape};
 use std::collections::BTreeSet;
 
 /// What the file has shown so far.

@@ -2,10 +2,11 @@
 
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, KEPT_FIELDS, Kind, Role};
-use super::super::{Mapping, ReadError, forms, times};
 use super::meaning::Entry;
 use super::sheet::{Row, Sheet, word};
 use super::{Notes, unclear};
+use crate::formats::syntax::times;
+use crate::formats::{Mapping, ReadError, forms};
 use rustc_hash::FxHashSet;
 use std::collections::BTreeMap;
 

@@ -1,12 +1,12 @@
 //! Finds out what each record says: its type, its function and its times.
 
 use super::super::mapping::{option, quoted};
-use super::super::times::{self, Moment};
 use super::super::vocabulary::{self, Kind, Role};
 use super::super::{Mapping, ReadError, forms};
 use super::fields::Fields;
 use super::sheet::{Row, word};
 use super::{Notes, spans, unclear};
+use crate::formats::syntax::times::{self, Moment};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of unknown names that a message lists.

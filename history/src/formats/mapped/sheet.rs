@@ -1,10 +1,10 @@
 //! Keeps all records of a file, as rows with a column for each field.
 
-use super::super::encoding::NOT_UTF8;
-use super::super::lexer::{Node, Syntax, Tape};
 use super::super::{Mapping, ReadError, Reader, forms};
 use super::envelopes;
 use super::etcd::Etcd;
+use crate::formats::syntax::encoding::NOT_UTF8;
+use crate::formats::syntax::lexer::{Node, Syntax, Tape};
 use rustc_hash::FxHashMap;
 use std::io;
 

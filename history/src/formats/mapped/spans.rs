@@ -1,13 +1,13 @@
 //! Finds the start and the end of operations that have only one record: from both times, or from one of them and a duration.
 
 use super::super::mapping::{option, quoted};
-use super::super::times::{self, Moment, ONE};
 use super::super::vocabulary::{self, Role};
 use super::super::{Mapping, ReadError};
 use super::fields::Fields;
 use super::meaning::Entry;
 use super::sheet::word;
 use super::unclear;
+use crate::formats::syntax::times::{self, Moment, ONE};
 use rustc_hash::FxHashMap;
 
 /// The start of an operation, and its end; `None` if it never returned.

@@ -1,15 +1,15 @@
 //! Pairs records into operations, and puts their invocations and completions in order.
 
 use super::super::mapping::{Order, option, quoted};
-use super::super::order::IndexOrder;
-use super::super::record::SourceProcess;
-use super::super::times::{Moment, TimeOrder};
 use super::super::vocabulary::{Kind, Role};
 use super::super::{Mapping, OtherReading, ReadError};
 use super::fields::Fields;
 use super::meaning::Entry;
 use super::{Notes, spans, unclear};
 use crate::Malformed;
+use crate::formats::jepsen::order::IndexOrder;
+use crate::formats::jepsen::record::SourceProcess;
+use crate::formats::syntax::times::{Moment, TimeOrder};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::borrow::Cow;
 

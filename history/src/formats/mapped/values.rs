@@ -1,6 +1,5 @@
 //! Composes the argument, the outcome and the result of an operation from its fields.
 
-use super::super::lexer::Tape;
 use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
 use super::super::{Mapping, ReadError};
@@ -8,6 +7,7 @@ use super::fields::Fields;
 use super::sheet::word;
 use super::timeline::Operation;
 use super::{Notes, unclear};
+use crate::formats::syntax::lexer::Tape;
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,7 @@
 //! Tests of every format in the encodings of editors, shells and other systems.
 
 use super::*;
+use crate::formats::syntax::encoding;
 
 /// Opens a file, detects its format and reads it. Returns its events without their lines, or the error.
 fn opened(bytes: &[u8]) -> String {

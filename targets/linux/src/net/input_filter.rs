@@ -27,10 +27,10 @@
 //! duplicates take another way, over the loopback device, and are not impaired again there. When this process ends,
 //! the kernel removes the table and the queue with all packets in it.
 
-use super::impairment::{FrameCounts, Impairment};
+use super::impaired::impairment::{FrameCounts, Impairment};
+use super::impaired::packet_impairer::PacketImpairer;
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
-use super::packet_impairer::PacketImpairer;
 use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set, Table, Traffic, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,7 +1,7 @@
 //! Checks whether an [`InputFilter`] works in a network, with datagrams that this process sends to itself on the loopback
 //! device.
 
-use super::impairment::Impairment;
+use super::impaired::impairment::Impairment;
 use super::input_filter::InputFilter;
 use super::links::Links;
 use super::namespace::Namespace;

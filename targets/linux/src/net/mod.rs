@@ -15,10 +15,7 @@
 //! Requires Linux 5.12 with nf_tables for bridges.
 
 mod bridge_filter;
-mod delivery;
-mod frame_impairer;
-mod impaired_link;
-mod impairment;
+pub(crate) mod impaired;
 mod input_filter;
 mod input_filter_check;
 mod isolated_process;
@@ -27,18 +24,15 @@ mod message;
 mod namespace;
 mod netlink;
 mod offload;
-mod packet;
-mod packet_impairer;
 mod probe;
-mod queue;
-mod switch;
 mod table;
 mod user;
 mod virtual_network;
 
 pub use bridge_filter::{BridgeFilter, PortPair, PortPairSet};
-pub use impaired_link::{Frame, ImpairedLink};
-pub use impairment::{FrameCounts, Impairment};
+pub use impaired::impaired_link::{Frame, ImpairedLink};
+pub use impaired::impairment::{FrameCounts, Impairment};
+pub use impaired::switch::MachinePair;
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;
 pub use isolated_process::IsolatedProcess;
@@ -46,7 +40,6 @@ pub use links::{End, Links, Mac};
 pub use namespace::Namespace;
 pub use netlink::NetError;
 pub use probe::{check_support, explain};
-pub use switch::MachinePair;
 pub use table::Traffic;
 pub use user::{enter_user_namespace, is_privileged};
 pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};

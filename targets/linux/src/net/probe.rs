@@ -1,6 +1,6 @@
 //! Checks whether network namespaces and their faults work on this machine.
 
-use super::impairment::Impairment;
+use super::impaired::impairment::Impairment;
 use super::namespace::unshare;
 use super::netlink::NetError;
 use super::user;

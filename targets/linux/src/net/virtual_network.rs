@@ -5,13 +5,13 @@
 //! network, and when this process ends, however suddenly, the kernel removes everything.
 
 use super::bridge_filter::{BridgeFilter, PortPair, PortPairSet};
-use super::frame_impairer::{self, FrameImpairer, start_impairer};
-use super::impairment::{FrameCounts, Impairment};
+use super::impaired::frame_impairer::{self, FrameImpairer, start_impairer};
+use super::impaired::impairment::{FrameCounts, Impairment};
+use super::impaired::switch::MachinePair;
 use super::links::{End, Links, Mac};
 use super::namespace::Namespace;
 use super::netlink::NetError;
 use super::offload;
-use super::switch::MachinePair;
 use super::table::Traffic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};

@@ -38,7 +38,7 @@ pub fn a_cut_counts() {
     let pairs = [(0, 1), (1, 0), (2, 0)];
     let before = wires.network.counts(&pairs).unwrap();
     wires.network.cut(&pairs).unwrap();
-    assert_eq!(wires.send_many((0, 1), 50), []);
+    assert!(wires.send_many((0, 1), 50).is_empty());
     wires.network.probe(&[(2, 0)]);
     let during = wires.network.counts(&pairs).unwrap();
     // The kernel may send ARP requests or neighbour solicitations now and then.

@@ -96,7 +96,7 @@ pub fn rate() {
 
 pub fn hold() {
     let mut wires = impaired(Impairment { hold: true, ..Impairment::default() });
-    assert_eq!(send_many(&mut wires, 20), []);
+    assert!(send_many(&mut wires, 20).is_empty());
     let held = counts(&mut wires).held;
     assert!((20..25).contains(&held), "{held}");
     wires.network.impair(&[THERE], Impairment::default()).unwrap();

@@ -199,14 +199,14 @@ pub fn a_filter_impairs_at_random() {
 pub fn a_filter_holds_and_cuts() {
     let mut bench = Bench::new();
     bench.impair(Impairment { hold: true, ..Impairment::default() });
-    assert_eq!(bench.send_impaired(20), []);
+    assert!(bench.send_impaired(20).is_empty());
     bench.impair(Impairment::default());
     assert_eq!(bench.wires.receive(1, 20, PATIENCE), (0..20).collect::<Vec<u32>>());
     bench.impair(Impairment { hold: true, ..Impairment::default() });
-    assert_eq!(bench.send_impaired(20), []);
+    assert!(bench.send_impaired(20).is_empty());
     bench.filter.cut(&bench.first).unwrap();
     bench.impair(Impairment::default());
-    assert_eq!(bench.wires.send_many((0, 1), 5), [], "packets in transit are lost when the link is cut");
+    assert!(bench.wires.send_many((0, 1), 5).is_empty(), "packets in transit are lost when the link is cut");
     bench.filter.heal(&bench.first).unwrap();
     assert_eq!(bench.wires.send_many((0, 1), 5), [0, 1, 2, 3, 4]);
 

@@ -1,8 +1,8 @@
 //! Containers that Docker Compose has started from a file. Compose marks them with labels.
 
-use history::typed::shell_word;
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
+use history::typed::shell_word;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -27,7 +27,10 @@ pub fn containers(engine: &Engine, file: &Path, project: Option<&str>) -> Result
     let command = engine.command();
     let up = |project: Option<&str>| {
         let project = project.map(|project| format!(" -p {}", shell_word(project))).unwrap_or_default();
-        format!("`{command} compose{project} -f {} up -d` starts them", shell_word(&file.display().to_string()))
+        format!(
+            "`{command} compose{project} -f {} up -d` starts them",
+            shell_word(&file.display().to_string())
+        )
     };
     let filter = format!("label={FILES}");
     let ids = engine.run(&["ps", "--all", "--quiet", "--filter", &filter])?;
@@ -107,11 +110,5 @@ mod tests {
         let mut names = ["n10", "n2", "db-2-a", "db-10", "db", "n1"];
         names.sort_by_key(|name| natural_order(name));
         assert_eq!(names, ["db", "db-2-a", "db-10", "n1", "n2", "n10"]);
-    }
-
-    #[test]
-    fn words_are_quoted_for_the_shell_if_necessary() {
-        assert_eq!(shell_word("../compose.yaml"), "../compose.yaml");
-        assert_eq!(shell_word("it's mine.yml"), r"'it'\''s mine.yml'");
     }
 }

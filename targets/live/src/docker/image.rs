@@ -1,7 +1,7 @@
 //! A container image that contains only one program.
 
 use super::engine::Engine;
-use super::run_id::{LABEL, RunId};
+use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
 use std::fs::File;
 use std::io::{self, Cursor, Read};

@@ -2,7 +2,7 @@
 
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
-use super::run_id::{LABEL, RunId};
+use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
 
 /// A kind of object that an engine keeps.

@@ -3,7 +3,7 @@
 use super::engine::Engine;
 use super::image;
 use super::leftovers;
-use super::run_id::{LABEL, RunId};
+use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
 use history::NodeId;
 use std::fs;

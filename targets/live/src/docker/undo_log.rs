@@ -8,9 +8,9 @@
 use super::container_info::ContainerInfo;
 use super::container_process::{ContainerProcess, NotVerified};
 use super::engine::Engine;
-use super::run_id::RunId;
 use crate::earlier_runs;
 use crate::process::tree;
+use crate::run_id::RunId;
 use cluster::HarnessError;
 use linux::cgroup::SavedSettings;
 use linux::clock::{ClockError, Skew};

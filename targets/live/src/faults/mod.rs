@@ -3,13 +3,15 @@
 //! Faults are injected one after the other, in the order in which they were requested. Observing the effect of a
 //! fault takes time and happens concurrently, so that later faults do not wait for it.
 
-mod clocks;
-mod data_corruption;
-mod disks;
+pub(crate) mod clock_readings;
+pub(crate) mod clocks;
+pub(crate) mod data_corruption;
+pub(crate) mod disks;
 mod links;
 mod members;
 pub mod processes;
-mod resource_limits;
+pub(crate) mod resource_limits;
+pub(crate) mod thread_delays;
 
 use crate::cluster_state::ClusterState;
 use cluster::ClusterEvent;

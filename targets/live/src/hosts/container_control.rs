@@ -4,9 +4,9 @@
 //! container and are still running. A container's process is not a child of this one, so its PID can be reused at any
 //! time.
 
+use crate::control::local_control::LocalControl;
+use crate::control::transport::Transport;
 use crate::docker::ContainerProcess;
-use crate::local_control::LocalControl;
-use crate::transport::Transport;
 use agent::Group;
 use agent::protocol::{Answer, Request};
 use history::NodeId;
@@ -77,8 +77,12 @@ impl Transport for ContainerControl {
     fn request(&self, node: NodeId, request: Request, data: Option<&Path>) -> Result<Answer, String> {
         let id = |pid: u32| Pid::from_raw(pid.cast_signed());
         match request {
-            Request::LimitResources { pid, limit } => self.limit_resource_with(node, id(pid), limit, |_| Ok(())),
-            Request::ChangeClock { pid, .. } => self.process(node, id(pid)).and_then(|_| self.local.request(node, request, data)),
+            Request::LimitResources { pid, limit } => {
+                self.limit_resource_with(node, id(pid), limit, |_| Ok(()))
+            }
+            Request::ChangeClock { pid, .. } => {
+                self.process(node, id(pid)).and_then(|_| self.local.request(node, request, data))
+            }
             _ => self.local.request(node, request, data),
         }
     }

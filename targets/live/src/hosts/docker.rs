@@ -11,11 +11,11 @@
 use super::container_control::ContainerControl;
 use super::external::{ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
 use super::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, external, runtime};
+use crate::control::node_control::NodeControl;
 use crate::docker::{
     self, Attachment, Container, ContainerNetwork, ContainerProcess, DockerResources, Engine,
 };
 use crate::network::Network;
-use crate::node_control::NodeControl;
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, NodeId, Rng};
 use std::collections::BTreeMap;

@@ -6,13 +6,13 @@
 
 use super::container_control::ContainerControl;
 use super::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
+use crate::control::node_control::NodeControl;
+use crate::control::transport::Transport;
 use crate::docker::{
     self, AttachedCommand, Attachment, Container, ContainerChanges, ContainerInfo, ContainerNetwork,
     ContainerProcess, Engine, UndoLog,
 };
 use crate::network::Network;
-use crate::node_control::NodeControl;
-use crate::transport::Transport;
 use agent::protocol::{Answer, Request};
 use cluster::{Addresses, HarnessError, NodeCommand, NodeConfig, Ports};
 use history::{NodeId, Rng};
@@ -462,8 +462,13 @@ impl Transport for ExternalContainers {
                 self.remove_limit(node)?;
                 let process = self.identity(node, id(pid))?.filter(|_| matches!(limit, Limit::Memory { .. }));
                 self.control.limit_resource_with(node, id(pid), limit, |before| {
-                    let recorded = self.record(node, |changes| (changes.limits, changes.starved) = (Some(before.clone()), process));
-                    recorded.map_err(|source| CgroupError { doing: "record its current limits".to_owned(), source })
+                    let recorded = self.record(node, |changes| {
+                        (changes.limits, changes.starved) = (Some(before.clone()), process)
+                    });
+                    recorded.map_err(|source| CgroupError {
+                        doing: "record its current limits".to_owned(),
+                        source,
+                    })
                 })
             }
             Request::Release => {

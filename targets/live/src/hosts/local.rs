@@ -1,10 +1,10 @@
 //! Processes on this machine, with a proxy on every link between them.
 
+use super::tether::Tether;
 use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, runtime};
 use crate::link::ProxiedLink;
 use crate::network::Network;
-use crate::proxies::Proxies;
-use crate::tether::Tether;
+use crate::proxy::proxies::Proxies;
 use crate::{process, proxy};
 use cluster::{Framing, HarnessError, Ports};
 use history::{NodeId, Rng};

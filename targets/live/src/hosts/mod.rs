@@ -7,6 +7,7 @@ mod local;
 mod netns;
 #[cfg(feature = "ssh")]
 mod ssh;
+pub(crate) mod tether;
 
 pub use docker::{ContainerizedSystem, DockerOptions, DockerPlatform};
 pub use external::CONTAINERS_RUN_NODES;

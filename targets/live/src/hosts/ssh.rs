@@ -4,11 +4,11 @@
 //! hosts. Other traffic is not affected, so the controller's connections keep working.
 
 use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, runtime};
+use crate::control::node_control::NodeControl;
+use crate::control::transport::Transport;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::node_control::NodeControl;
 use crate::ssh::{AgentProgram, HostLine, RemoteHost, SshOptions, probe};
-use crate::transport::Transport;
 use agent::protocol::{self, Answer, ProcessState, Request};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, Link, NodeId, Rng};
@@ -296,10 +296,7 @@ impl Network for SshHosts {
             unchanged.entry(*link).or_insert(*condition);
             change(condition);
             let (from, to) = (self.host(link.from).listen, self.host(link.to).listen);
-            let faults = protocol::SourceFaults {
-                cut: condition.cut,
-                policy: condition.impairment.into(),
-            };
+            let faults = protocol::SourceFaults { cut: condition.cut, policy: condition.impairment.into() };
             orders.entry(link.to).or_default().insert(from, faults);
             if *condition != LinkCondition::default() {
                 destinations.entry(link.from).or_default().push(to);
@@ -356,7 +353,9 @@ impl Transport for SshHosts {
     fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
         let host = self.host(node);
         match request {
-            Request::Mount => host.mount().map(|()| Answer::Done).map_err(|why| format!("{}: {why}", host.line.name)),
+            Request::Mount => {
+                host.mount().map(|()| Answer::Done).map_err(|why| format!("{}: {why}", host.line.name))
+            }
             Request::SetDiskFaults(faults) => host.set_disk_faults(faults),
             Request::Pressure => block_in_place(|| host.request(request)),
             // If the agent has ended, it has removed all limits.

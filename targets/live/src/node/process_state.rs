@@ -1,7 +1,7 @@
 //! The state of the process of one node.
 
+use super::wall_clock_offset::WallClockOffset;
 use crate::platform::Endpoint;
-use crate::wall_clock_offset::WallClockOffset;
 use cluster::NodeStatus;
 use nix::unistd::Pid;
 use std::io;

@@ -4,10 +4,10 @@
 //! only, and pings the agent every second. That renews the agent's lease and detects a dead connection. The agent answers
 //! pings even while it executes a long request.
 
-use history::typed::shell_word;
 use super::session::Connection;
 use agent::protocol::{AgentMessage, Answer, Hello, NumberedRequest, ProcessExit, Request, VERSION};
 use cluster::HarnessError;
+use history::typed::shell_word;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::{BlockDirections, Channel};
 use std::collections::BTreeMap;

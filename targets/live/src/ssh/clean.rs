@@ -1,12 +1,12 @@
 //! Removes what runs have left on hosts.
 
 use super::deploy::AgentProgram;
-use history::typed::shell_word;
 use super::probe::start_agent;
 use super::session::Connection;
 use super::{HostLine, SshOptions};
 use agent::protocol::Request;
 use cluster::HarnessError;
+use history::typed::shell_word;
 
 /// Removes the data of earlier runs and the deployed program from each host, for `tribunal clean`, and then this program's
 /// directory there, unless it contains other files. Faults and processes are already gone, because agents repair them

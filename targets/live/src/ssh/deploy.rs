@@ -1,8 +1,8 @@
 //! Copies this program to a host, once for each version.
 
-use history::typed::shell_word;
 use super::session::Connection;
 use cluster::HarnessError;
+use history::typed::shell_word;
 use ssh2::{OpenFlags, OpenType};
 use std::fs;
 use std::io::Write;
@@ -103,15 +103,6 @@ impl AgentProgram {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_shell_reads_what_was_quoted() {
-        for word in ["plain", "two words", "it's", "$HOME `ls` \\ \" *"] {
-            let script = format!("printf %s {}", shell_word(word));
-            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
-            assert_eq!(String::from_utf8(output.stdout).unwrap(), word);
-        }
-    }
 
     #[test]
     fn an_error_names_a_missing_program() {

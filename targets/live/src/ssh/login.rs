@@ -1,8 +1,8 @@
 //! Logs in with the keys of the ssh-agent, key files or a password, in the order of ssh(1).
 
 use super::SshOptions;
-use super::key_file::{IN_HARDWARE, KeyFile, KeyStatus, in_hardware};
-use super::passphrase::{WrongPassphrase, with_passphrase};
+use super::keys::key_file::{IN_HARDWARE, KeyFile, KeyStatus, in_hardware};
+use super::keys::passphrase::{WrongPassphrase, with_passphrase};
 use super::route::Route;
 use ssh2::{Agent, Error, ErrorCode, KeyboardInteractivePrompt, Prompt, PublicKey, Session};
 use std::collections::{BTreeMap, BTreeSet};

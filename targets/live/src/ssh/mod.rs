@@ -8,17 +8,13 @@
 //! host, and after a reconnect everything is restored.
 
 mod agent_connection;
-mod base64;
 mod clean;
 mod config;
 mod deploy;
 mod host_line;
-mod key_file;
-mod known_hosts;
+pub(crate) mod keys;
 mod login;
-mod name_hash;
 mod options;
-mod passphrase;
 mod pattern;
 mod probe;
 mod remote_host;

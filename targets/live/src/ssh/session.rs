@@ -1,12 +1,12 @@
 //! A connection to one host: establishes it, checks the host key and logs in.
 
-use super::base64;
-use history::typed::shell_word;
-use super::known_hosts::{KnownHost, Trust, append, key_type};
+use super::keys::base64;
+use super::keys::known_hosts::{KnownHost, Trust, append, key_type};
 use super::login::{AttemptResult, Login};
 use super::route::{NO_ADDRESS, Route};
 use super::{HostLine, SshOptions};
 use cluster::HarnessError;
+use history::typed::shell_word;
 use nix::sys::signal::Signal;
 use ssh2::{HashType, MethodType, Session};
 use std::io::Read;
@@ -193,8 +193,8 @@ fn verify_host_key(session: &Session, route: &Route, place: &str) -> Result<(), 
             );
             Err(HarnessError::new(&doing, why).advise(format!(
                 "if you know why it changed, remove the old key: ssh-keygen -f {} -R {}, and try again",
-                word(&file),
-                word(name)
+                shell_word(&file),
+                shell_word(name)
             )))
         }
         Trust::Revoked(entry) => {
@@ -223,14 +223,8 @@ fn how_to_trust(route: &Route) -> String {
         true => String::new(),
         false => format!(" | sed {}", shell_word(&format!("s|^[^#][^ ]*|{}|", names[0]))),
     };
-    let file = word(&file.display().to_string());
+    let file = shell_word(&file.display().to_string());
     format!("ssh-keyscan {option}{host}{rename} >> {file}, or --accept-new-hosts")
-}
-
-/// Quotes a word for a shell if necessary.
-fn word(text: &str) -> String {
-    let is_plain = text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_./:@%+=,".contains(letter));
-    if is_plain { text.to_owned() } else { shell_word(text) }
 }
 
 #[cfg(test)]

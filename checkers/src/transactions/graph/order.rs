@@ -1,0 +1,46 @@
+//! Adds process order and real-time order to a dependency graph of transactions.
+
+use super::{Edge, kind};
+use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
+
+/// Adds edges for the process order and the real-time order of the `committed` transactions to `edges`. They use
+/// auxiliary vertices for moments, numbered from `vertices`; returns the first number after them.
+///
+/// Instead of an edge for every two transactions of which one completed before the other was invoked, there is a
+/// chain of moments: a transaction leads to the moment of its completion, each moment leads to the next one, and to
+/// the transactions that were invoked before that. That is three edges a transaction, whatever the concurrency. A
+/// transaction of unknown outcome may take effect at any later time, so nothing comes after it.
+pub(crate) fn add_order_edges(
+    table: &TxnTable,
+    committed: &[bool],
+    mut vertices: u32,
+    edges: &mut Vec<Edge>,
+) -> u32 {
+    let begin = vertices;
+    let mut completions = table.completions().iter().peekable();
+    let mut last = vec![NEVER; table.processes()];
+    for txn in (0..table.len() as u32).filter(|txn| committed[*txn as usize]) {
+        let mut moment = None;
+        while let Some(done) = completions.next_if(|done| table.completed(**done) < table.invoked(txn)) {
+            let moment = *moment.get_or_insert_with(|| {
+                vertices += 1;
+                vertices - 1
+            });
+            edges.push(Edge::new(*done, moment, kind::REALTIME));
+        }
+        if let Some(moment) = moment
+            && moment > begin
+        {
+            edges.push(Edge::new(moment - 1, moment, kind::CONTINUATION));
+        }
+        if vertices > begin {
+            edges.push(Edge::new(vertices - 1, txn, kind::CONTINUATION));
+        }
+        let last = &mut last[table.process(txn) as usize];
+        if *last != NEVER {
+            edges.push(Edge::new(*last, txn, kind::PROCESS));
+        }
+        *last = if table.outcome_of(txn) == TxnOutcome::Ok { txn } else { NEVER };
+    }
+    vertices
+}

@@ -1,0 +1,118 @@
+//! Guesses an order in which the transactions may have run, for histories with times that do not show it. The search
+//! for an order of versions starts from this guess.
+
+use super::version_index::VersionIndex;
+use crate::transactions::direct_anomalies::NONE;
+use crate::transactions::graph::{Edge, Graph};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// Guesses an order of the transactions, and returns the place of each vertex in it. The order follows the edges as far
+/// as they form no cycle, and replaces a version after all its reads as far as possible. Of several candidates, the one
+/// with the least `rank` comes first.
+pub(crate) fn places(vertices: usize, edges: &[Edge], rank: &[u64], index: &VersionIndex) -> Vec<u32> {
+    let mut objects =
+        CurrentVersions { index, left: index.reader_counts(), held: index.initial_versions.clone() };
+    let graph = Graph::new(vertices, edges);
+    let mut waits = vec![0u32; vertices];
+    edges.iter().for_each(|edge| waits[edge.ends().1 as usize] += 1);
+    let rank = |vertex: u32| rank.get(vertex as usize).copied().unwrap_or(0);
+    let free = (0..vertices as u32).filter(|vertex| waits[*vertex as usize] == 0);
+    let mut ready: BinaryHeap<_> = free.map(|vertex| Reverse((rank(vertex), vertex))).collect();
+    // Transactions that wait only for the readers of a version; they are tried again when one of those has run.
+    let mut parked: BinaryHeap<Reverse<(u64, u32)>> = BinaryHeap::new();
+    let mut waiting_for: Vec<Vec<u32>> = vec![Vec::new(); index.object.len()];
+    let (mut places, mut next) = (vec![u32::MAX; vertices], 0);
+    loop {
+        let (vertex, forced) = match ready.pop() {
+            Some(Reverse((_, vertex))) => (vertex, false),
+            None => match parked.pop() {
+                Some(Reverse((_, vertex))) => (vertex, true),
+                None => return places,
+            },
+        };
+        if places[vertex as usize] != u32::MAX {
+            continue;
+        }
+        if !forced && let Some(version) = objects.blocked(vertex) {
+            waiting_for[version as usize].push(vertex);
+            parked.push(Reverse((rank(vertex), vertex)));
+            continue;
+        }
+        places[vertex as usize] = next;
+        next += 1;
+        for version in objects.run(vertex) {
+            for again in std::mem::take(&mut waiting_for[version as usize]) {
+                ready.push(Reverse((rank(again), again)));
+            }
+        }
+        for (to, _) in graph.out(vertex) {
+            waits[to as usize] -= 1;
+            if waits[to as usize] == 0 {
+                ready.push(Reverse((rank(to), to)));
+            }
+        }
+    }
+}
+
+/// Returns the latest rank that each vertex can have: the least of its own `rank` and the ranks of all vertices that
+/// must come after it. Returns `None` if the edges form a cycle.
+pub(crate) fn deadlines(vertices: usize, edges: &[Edge], rank: &[u64]) -> Option<Vec<u64>> {
+    let graph = Graph::new(vertices, edges);
+    let components = graph.components(u32::MAX);
+    if !components.is_acyclic() {
+        return None;
+    }
+    let mut deadlines = rank.to_vec();
+    deadlines.resize(vertices, u64::MAX);
+    for vertex in components.topological_order().into_iter().rev() {
+        let after = graph.out(vertex).map(|(to, _)| deadlines[to as usize]).min();
+        let own = &mut deadlines[vertex as usize];
+        *own = after.map_or(*own, |after| after.min(*own));
+    }
+    Some(deadlines)
+}
+
+/// The contents of the objects while transactions run.
+struct CurrentVersions<'n> {
+    index: &'n VersionIndex,
+    /// The number of transactions that have still to read each version.
+    left: Vec<u32>,
+    held: Vec<u32>,
+}
+
+impl CurrentVersions<'_> {
+    fn is_txn(&self, vertex: u32) -> bool {
+        (vertex as usize) < self.index.reads.len()
+    }
+
+    /// Returns a version that others have still to read before this transaction may replace it.
+    fn blocked(&self, txn: u32) -> Option<u32> {
+        if !self.is_txn(txn) {
+            return None;
+        }
+        let reads = self.index.reads.row(txn);
+        let held = self.index.changes(txn).map(|(_, object)| self.held[object as usize]);
+        let mut held = held.filter(|version| *version != NONE);
+        held.find(|version| self.left[*version as usize] > u32::from(reads.contains(version)))
+    }
+
+    /// Runs a transaction. Returns the versions with at most one reader left.
+    fn run(&mut self, txn: u32) -> Vec<u32> {
+        if !self.is_txn(txn) {
+            return Vec::new();
+        }
+        let mut read = Vec::new();
+        for version in self.index.reads.row(txn) {
+            let left = &mut self.left[*version as usize];
+            *left -= 1;
+            if *left <= 1 {
+                read.push(*version);
+            }
+        }
+        for (version, object) in self.index.changes(txn) {
+            self.held[object as usize] = version;
+        }
+        read
+    }
+}

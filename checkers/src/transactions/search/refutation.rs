@@ -1,0 +1,174 @@
+//! Verifies that a set of cycles rules out every order of versions. Shares no code with the search that found them.
+//!
+//! Every edge is looked up again, and a new SAT solver decides whether the cycles leave any order. Cycles that it
+//! does not need are removed. If the cycles do not rule out every order, the checker has failed and returns unknown.
+
+use super::polygraph::{Choice, VersionGroup};
+use super::saturate::{CycleRule, ForbiddenCycle};
+use crate::transactions::graph::{Edge, kind};
+use batsat::{BasicSolver, Lit, SolverInterface, Var, lbool};
+use petgraph::algo::has_path_connecting;
+use petgraph::graphmap::DiGraphMap;
+use petgraph::visit::{Dfs, Walker};
+use rustc_hash::{FxHashMap, FxHashSet};
+
+/// Groups with more versions than this are checked without transitivity (a before b and b before c imply a before c).
+/// Cycles of their versions must be among those to verify.
+const MAX_TRANSITIVE: usize = 100;
+
+/// Verifies that the cycles in `all` together rule out every order of the versions, and returns those that are needed
+/// for this. Returns `None` if they leave an order, or if some edge of a needed cycle is neither `known` nor follows
+/// from the choices of the cycle.
+pub(crate) fn core(
+    known: &[Edge],
+    groups: &[VersionGroup],
+    rule: CycleRule,
+    all: &[ForbiddenCycle],
+) -> Option<Vec<ForbiddenCycle>> {
+    let mut edges = KnownEdges::default();
+    let named: FxHashSet<u32> = all.iter().flat_map(|one| &one.cycle).map(|(txn, _)| *txn).collect();
+    for (from, to, kind) in known.iter().map(|edge| edge.ends()) {
+        if kind == kind::CONTINUATION {
+            edges.continuations.add_edge(from, to, ());
+        } else if named.contains(&from) {
+            edges.out.entry(from).or_default().push((to, kind));
+        }
+    }
+    for group in groups {
+        for (one, other) in &group.certain {
+            let (old, new) = (&group.versions[*one as usize], group.versions[*other as usize].writer);
+            edges.out.entry(old.writer).or_default().push((new, kind::WW));
+            for reader in old.readers.iter().filter(|reader| **reader != new) {
+                edges.out.entry(*reader).or_default().push((new, kind::RW));
+            }
+        }
+    }
+    let mut order_solver = OrderSolver { solver: BasicSolver::default(), variables: FxHashMap::default() };
+    let mut guards = Vec::with_capacity(all.len());
+    for one in all {
+        let guard = order_solver.solver.new_var_default();
+        let mut clause: Vec<Lit> = one.choices.iter().map(|choice| !order_solver.literal(*choice)).collect();
+        clause.push(Lit::new(guard, false));
+        order_solver.solver.add_clause_reuse(&mut clause);
+        guards.push(Lit::new(guard, true));
+    }
+    order_solver.add_orders(groups, all);
+    if order_solver.solver.solve_limited(&guards) != lbool::FALSE {
+        return None;
+    }
+    let needed: FxHashSet<Lit> = order_solver.solver.unsat_core().iter().copied().collect();
+    let is_needed = |guard: &Lit| needed.contains(guard) || needed.contains(&!*guard);
+    let core = all.iter().zip(&guards).filter(|(_, guard)| is_needed(guard));
+    let core: Vec<ForbiddenCycle> = core.map(|(one, _)| one.clone()).collect();
+    // There may be many cycles, and an edge of real time passes as many moments, so only the cycles that are needed
+    // are checked.
+    core.iter().all(|one| is_forbidden(&edges, groups, rule, one)).then_some(core)
+}
+
+/// The edges that are certain, whatever the order of the versions.
+#[derive(Default)]
+struct KnownEdges {
+    /// The edges that leave each transaction, as target and kind.
+    out: FxHashMap<u32, Vec<(u32, u32)>>,
+    /// Edges that continue others through auxiliary vertices.
+    continuations: DiGraphMap<u32, ()>,
+}
+
+/// Whether this is a forbidden cycle if its choices are made.
+fn is_forbidden(
+    edges: &KnownEdges,
+    groups: &[VersionGroup],
+    rule: CycleRule,
+    ForbiddenCycle { cycle, choices }: &ForbiddenCycle,
+) -> bool {
+    let edge = |place: usize| (cycle[place].0, cycle[(place + 1) % cycle.len()].0, cycle[place].1);
+    let is_known = |(from, to, kind): (u32, u32, u32)| {
+        let mut heads = edges.out.get(&from).into_iter().flatten().filter(|edge| edge.1 == kind);
+        heads.any(|(head, _)| {
+            *head == to
+                || edges.continuations.contains_node(*head)
+                    && edges.continuations.contains_node(to)
+                    && has_path_connecting(&edges.continuations, *head, to, None)
+        })
+    };
+    let is_chosen = |(from, to, kind): (u32, u32, u32)| {
+        choices.iter().any(|(group, one, other)| {
+            let versions = &groups[*group as usize].versions;
+            let (old, new) = (&versions[*one as usize], &versions[*other as usize]);
+            new.writer == to
+                && match kind {
+                    kind::WW => old.writer == from,
+                    kind::RW => old.readers.contains(&from),
+                    _ => false,
+                }
+        })
+    };
+    // An edge that reaches a transaction at its commit also reaches it after its beginning.
+    let late = |kind: u32| rule.next_node(0, (0, kind)).is_some_and(|node| node & 1 == 1);
+    let twice = |place: usize| late(cycle[place].1) && edge((place + 1) % cycle.len()).2 == kind::RW;
+    !cycle.is_empty()
+        && (0..cycle.len()).all(|place| {
+            let (from, to, kind) = edge(place);
+            from != to
+                && rule.mask >> kind & 1 == 1
+                && !twice(place)
+                && (is_known((from, to, kind)) || is_chosen((from, to, kind)))
+        })
+}
+
+/// Orders of versions as propositional variables.
+struct OrderSolver {
+    solver: BasicSolver,
+    /// For a group and two positions, the lesser first: the variable that it comes first.
+    variables: FxHashMap<Choice, Var>,
+}
+
+impl OrderSolver {
+    /// Returns the literal that the first position comes first.
+    fn literal(&mut self, (group, one, other): Choice) -> Lit {
+        let solver = &mut self.solver;
+        let least = (group, one.min(other), one.max(other));
+        let variable = *self.variables.entry(least).or_insert_with(|| solver.new_var_default());
+        Lit::new(variable, one < other)
+    }
+
+    /// Adds clauses that the versions involved have an order which follows the known pairs.
+    fn add_orders(&mut self, groups: &[VersionGroup], all: &[ForbiddenCycle]) {
+        let mut named: FxHashMap<u32, Vec<u32>> = FxHashMap::default();
+        for (group, one, other) in all.iter().flat_map(|one| &one.choices) {
+            named.entry(*group).or_default().extend([*one, *other]);
+        }
+        for (number, mut places) in named {
+            places.sort_unstable();
+            places.dedup();
+            let certain = DiGraphMap::from_edges(groups[number as usize].certain.iter().copied());
+            for one in &places {
+                for later in later(&certain, *one) {
+                    if places.binary_search(&later).is_ok() {
+                        let certain = self.literal((number, *one, later));
+                        self.solver.add_clause_reuse(&mut vec![certain]);
+                    }
+                }
+            }
+            if places.len() > MAX_TRANSITIVE {
+                continue;
+            }
+            for (at, one) in places.iter().enumerate() {
+                for (and, other) in places.iter().enumerate().skip(at + 1) {
+                    for third in &places[and + 1..] {
+                        let [ab, bc, ac] = [(*one, *other), (*other, *third), (*one, *third)]
+                            .map(|(one, other)| self.literal((number, one, other)));
+                        self.solver.add_clause_reuse(&mut vec![!ab, !bc, ac]);
+                        self.solver.add_clause_reuse(&mut vec![ab, bc, !ac]);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Returns the versions that certainly come after a version.
+fn later(certain: &DiGraphMap<u32, ()>, version: u32) -> impl Iterator<Item = u32> + '_ {
+    let reached = certain.contains_node(version).then(|| Dfs::new(certain, version).iter(certain));
+    reached.into_iter().flatten().filter(move |other| *other != version)
+}

@@ -1,0 +1,453 @@
+//! Derives which orders of versions follow from the known dependencies.
+//!
+//! Of two versions of one object either may have come first, unless one of the two orders closes a cycle. Then the
+//! other order is known too, and more may follow from that. This is repeated until nothing more follows, as in Cobra
+//! (Tan and others, OSDI 2020) and PolySI (Huang and others, VLDB 2023).
+//!
+//! Reachability is kept as a matrix of bits. If that would be too large, it is kept for one window of the history after
+//! another, each of which overlaps the one before. What follows from a part of the dependencies follows from all of
+//! them, so nothing wrong is derived, but something may be missed. With real time that is rare: transactions that are
+//! far apart have a known order, and only those close to each other depend on what is unknown.
+
+use super::polygraph::{Choice, VersionGroup};
+use crate::transactions::graph::cycle_finder::Cycle;
+use crate::transactions::graph::{Edge, Graph, kind};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+
+/// The most pairs of versions that are examined.
+const PAIRS: usize = 4_000_000;
+
+/// The number of vertices in a window, if the matrix of the whole history is too large.
+const WINDOW: usize = 1 << 13;
+
+/// A cycle that the expected model forbids, and the assumptions on which it depends. At least one of them must be
+/// wrong.
+#[derive(Debug, Clone)]
+pub(crate) struct ForbiddenCycle {
+    /// The transactions of the cycle, with the kinds of the edges between them.
+    pub cycle: Cycle,
+    /// The assumptions on which edges of the cycle depend. Each is that one version of an object came before another.
+    pub choices: Vec<Choice>,
+}
+
+/// The rule by which a consistency model forbids cycles: which edges count, and which of them may follow each other.
+///
+/// For snapshots, every vertex is doubled: it is reached at its commit, by an `rw` edge, or at its beginning. An `rw`
+/// edge leaves from the beginning, so no second one may follow it directly (see [`Graph::doubled_components`]). For
+/// serial orders only the first copy counts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CycleRule {
+    /// The kinds of edges that count, as a bit mask (see `graph::mask_of`).
+    pub mask: u32,
+    /// The kind of execution that the model requires. It decides which edges may follow each other.
+    pub execution: ExecutionKind,
+}
+
+/// The kind of execution that must exist if a history satisfies a consistency model.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExecutionKind {
+    /// The transactions run one after another.
+    Serial,
+    /// Snapshot isolation: every transaction reads from the snapshot of its beginning, and cannot commit a write to an
+    /// object to which another has committed a write since.
+    Snapshots,
+    /// Prefix consistency: every transaction reads from the snapshot of its beginning, and can always commit.
+    Prefixes,
+}
+
+impl CycleRule {
+    /// Returns the node that a path reaches from `node` by an edge, given by its target and [`kind`], or `None` if the
+    /// rule forbids this step. Node `2v + 1` is vertex `v` reached at its commit, `2v` is `v` reached at its beginning.
+    pub fn next_node(self, node: u32, (to, kind): (u32, u32)) -> Option<u32> {
+        let layer = node & 1;
+        match kind {
+            _ if self.mask >> kind & 1 == 0 => None,
+            kind::RW if layer == 1 => None,
+            kind::RW => Some(to << 1 | u32::from(self.execution != ExecutionKind::Serial)),
+            kind::WW if self.execution == ExecutionKind::Prefixes => Some(to << 1 | 1),
+            kind::CONTINUATION => Some(to << 1 | layer),
+            _ => Some(to << 1),
+        }
+    }
+
+    fn out(self, graph: &Graph, node: u32) -> impl Iterator<Item = (u32, u32)> + '_ {
+        graph.out(node / 2).filter_map(move |edge| Some((self.next_node(node, edge)?, edge.1)))
+    }
+}
+
+/// The known dependencies, and all orders of versions that were derived from them.
+pub(crate) struct Saturated<'g> {
+    vertices: usize,
+    known: &'g [Edge],
+    groups: &'g [VersionGroup],
+    rule: CycleRule,
+    /// Derived edges, each with the choice on which it depends and the round of its derivation.
+    added: Vec<(Edge, Choice, u32)>,
+    /// The orders of versions that were derived, each with the round of its derivation. Each depends only on those of
+    /// earlier rounds.
+    pub derived_orders: FxHashMap<Choice, u32>,
+    /// Two versions neither of which can come first, and the round in which this was found. `None` if there are none.
+    pub contradiction: Option<(Choice, u32)>,
+}
+
+impl<'g> Saturated<'g> {
+    /// Derives which orders of versions follow from the `known` dependencies, since the model forbids cycles by `rule`.
+    /// Uses a matrix of at most `bytes` bytes. When `over` returns true, it returns what was derived so far. Returns
+    /// `None` if more than [`PAIRS`] pairs of versions would have to be examined.
+    pub fn of(
+        vertices: usize,
+        known: &'g [Edge],
+        groups: &'g [VersionGroup],
+        rule: CycleRule,
+        bytes: usize,
+        over: &dyn Fn() -> bool,
+    ) -> Option<Saturated<'g>> {
+        let (added, follows) = (Vec::new(), FxHashMap::default());
+        let mut saturated =
+            Saturated { vertices, known, groups, rule, added, derived_orders: follows, contradiction: None };
+        let graph = Graph::new(vertices, known);
+        // If the known dependencies already contain a cycle, the search will find it.
+        let Some(nodes) = reverse_topological_order(&graph, rule) else { return Some(saturated) };
+        let order: Vec<u32> = nodes.iter().rev().filter(|node| *node % 2 == 0).map(|node| node / 2).collect();
+        let mut place = vec![0; vertices];
+        order.iter().zip(0..).for_each(|(vertex, at)| place[*vertex as usize] = at);
+        let mut size = vertices;
+        while size > 2 && Reachability::bytes(size) > bytes {
+            size = WINDOW.min(size / 2);
+        }
+        let half = if size == vertices { vertices } else { size / 2 }.max(1);
+        let mut open = open_choices(groups, &place, half)?;
+        let (mut round, mut earlier) = (0, 0);
+        for number in 0..open.len() {
+            let window = Window { place: &place, begin: number * half, len: 2 * half };
+            let mut choices = std::mem::take(&mut open[number]);
+            choices.extend(open.get_mut(number + 1).map(std::mem::take).unwrap_or_default());
+            // The windows before the last one have nothing in common with this one.
+            let begin = std::mem::replace(&mut earlier, saturated.added.len());
+            if choices.is_empty() {
+                continue;
+            }
+            loop {
+                let inside = window.graph(&order, &graph, &saturated.added[begin..]);
+                // The search will find this cycle too.
+                let Some(reach) = Reachability::of(&inside, window, rule) else { return Some(saturated) };
+                let before = saturated.derived_orders.len();
+                choices.retain(|choice| saturated.is_open(*choice, round, &reach));
+                round += 1;
+                if saturated.contradiction.is_some() || over() {
+                    return Some(saturated);
+                }
+                if saturated.derived_orders.len() == before {
+                    break;
+                }
+            }
+            if let Some(next) = open.get_mut(number + 1) {
+                choices.retain(|choice| first_place(groups, &place, *choice) >= window.begin + half);
+                *next = choices;
+            }
+        }
+        Some(saturated)
+    }
+
+    /// Returns the graph of the known edges and those derived before this round.
+    fn graph(&self, round: u32) -> Graph {
+        let added = self.added.iter().filter(|(.., found)| *found < round).map(|(edge, ..)| *edge);
+        let edges: Vec<Edge> = self.known.iter().copied().chain(added).collect();
+        Graph::new(self.vertices, &edges)
+    }
+
+    /// Whether either version may still come first. If not, the derived order is recorded.
+    fn is_open(&mut self, (group, one, other): Choice, round: u32, reach: &Reachability<'_>) -> bool {
+        let closes = |choice: Choice| self.edges(choice).any(|edge| reach.closes(edge, self.rule));
+        let certain = match (closes((group, one, other)), closes((group, other, one))) {
+            (false, false) => return true,
+            (true, true) => {
+                self.contradiction = Some(((group, one, other), round));
+                return false;
+            }
+            (true, false) => (group, other, one),
+            (false, true) => (group, one, other),
+        };
+        let news = self.edges(certain).filter(|edge| !reach.implies(*edge, self.rule));
+        let news: Vec<_> = news.map(|edge| (edge, certain, round)).collect();
+        self.added.extend(news);
+        self.derived_orders.insert(certain, round);
+        false
+    }
+
+    /// Returns the edges that a choice adds.
+    fn edges(&self, (group, one, other): Choice) -> impl Iterator<Item = Edge> + '_ {
+        let versions = &self.groups[group as usize].versions;
+        let (old, new) = (&versions[one as usize], versions[other as usize].writer);
+        let readers = old.readers.iter().filter(move |reader| **reader != new);
+        let readers = readers.map(move |reader| Edge::new(*reader, new, kind::RW));
+        std::iter::once(Edge::new(old.writer, new, kind::WW)).chain(readers)
+    }
+
+    /// Returns the evidence for derived orders of versions: for each in `wanted`, and for each on which it depends, a
+    /// cycle that the opposite order closes. If there is a contradiction, both its cycles are included. Returns `None` if
+    /// `over` returns true before all are found.
+    pub fn reasons(
+        &self,
+        wanted: impl IntoIterator<Item = Choice>,
+        over: &dyn Fn() -> bool,
+    ) -> Option<Vec<ForbiddenCycle>> {
+        let mut wanted: FxHashMap<Choice, u32> = wanted
+            .into_iter()
+            .filter_map(|choice| Some((choice, *self.derived_orders.get(&choice)?)))
+            .collect();
+        let mut last = wanted.values().copied().max().unwrap_or(0);
+        if let Some(((group, one, other), round)) = self.contradiction {
+            wanted.extend([((group, one, other), round), ((group, other, one), round)]);
+            last = last.max(round);
+        }
+        let mut reasons = Vec::new();
+        for round in (0..=last).rev() {
+            let mut now: Vec<Choice> =
+                wanted.iter().filter(|(_, found)| **found == round).map(|(choice, _)| *choice).collect();
+            if now.is_empty() {
+                continue;
+            }
+            now.sort_unstable();
+            let graph = self.graph(round);
+            let earlier = self.added.iter().filter(|(.., found)| *found < round);
+            let mut rests: FxHashMap<(u32, u32, u32), Choice> =
+                earlier.map(|(edge, choice, _)| (edge.ends(), *choice)).collect();
+            for edge in self.known {
+                rests.remove(&edge.ends());
+            }
+            for (group, one, other) in now {
+                if over() {
+                    return None;
+                }
+                let opposite = (group, other, one);
+                let Some(cycle) = self.edges(opposite).find_map(|edge| self.shortest_cycle(&graph, edge))
+                else {
+                    continue;
+                };
+                let ends =
+                    |place: usize| (cycle[place].0, cycle[(place + 1) % cycle.len()].0, cycle[place].1);
+                let mut choices: Vec<Choice> =
+                    (1..cycle.len()).filter_map(|place| rests.get(&ends(place)).copied()).collect();
+                wanted.extend(choices.iter().map(|choice| (*choice, self.derived_orders[choice])));
+                choices.push(opposite);
+                choices.sort_unstable();
+                choices.dedup();
+                reasons.push(ForbiddenCycle { cycle, choices });
+            }
+        }
+        Some(reasons)
+    }
+
+    /// Returns the shortest cycle that an edge closes, beginning with it.
+    fn shortest_cycle(&self, graph: &Graph, edge: Edge) -> Option<Cycle> {
+        let (from, to, first) = edge.ends();
+        let start = self.rule.next_node(from << 1, (to, first))?;
+        let mut before: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
+        let mut queue = VecDeque::from([start]);
+        while let Some(at) = queue.pop_front() {
+            if self.rule.ends(at, from, first) {
+                let (mut cycle, mut at) = (Vec::new(), at);
+                while at != start {
+                    let (previous, kind) = before[&at];
+                    cycle.push((previous / 2, kind));
+                    at = previous;
+                }
+                cycle.push((from, first));
+                cycle.reverse();
+                cycle.retain(|(_, kind)| *kind != kind::CONTINUATION);
+                return Some(cycle);
+            }
+            for (next, kind) in self.rule.out(graph, at) {
+                if next != start && !before.contains_key(&next) {
+                    before.insert(next, (at, kind));
+                    queue.push_back(next);
+                }
+            }
+        }
+        None
+    }
+}
+
+impl CycleRule {
+    /// Whether an edge of this kind may leave `from` once `node` is reached.
+    fn ends(self, node: u32, from: u32, kind: u32) -> bool {
+        node / 2 == from && (node & 1 == 0 || kind != kind::RW)
+    }
+}
+
+/// Returns the pairs of versions whose writers are at most two halves of a window apart, by the half in which the first
+/// writer is. Returns `None` if there are too many.
+fn open_choices(groups: &[VersionGroup], place: &[u32], half: usize) -> Option<Vec<Vec<Choice>>> {
+    let mut open = vec![Vec::new(); place.len().div_ceil(half)];
+    let mut count = 0;
+    for (number, group) in (0..).zip(groups) {
+        let writer = |at: u32| place[group.versions[at as usize].writer as usize] as usize;
+        let mut versions: Vec<u32> = (0..group.versions.len() as u32).collect();
+        versions.sort_by_key(|at| writer(*at));
+        for (at, one) in versions.iter().enumerate() {
+            let first = writer(*one) / half;
+            let near = versions[at + 1..].iter().take_while(|other| writer(**other) / half <= first + 1);
+            let before = open[first].len();
+            open[first].extend(near.map(|other| (number, *one.min(other), *one.max(other))));
+            count += open[first].len() - before;
+            if count > PAIRS {
+                return None;
+            }
+        }
+    }
+    Some(open)
+}
+
+/// Returns the place of the first writer of the two versions.
+fn first_place(groups: &[VersionGroup], place: &[u32], (group, one, other): Choice) -> usize {
+    let writer = |at: u32| groups[group as usize].versions[at as usize].writer;
+    place[writer(one) as usize].min(place[writer(other) as usize]) as usize
+}
+
+/// Some consecutive vertices of a topological order of the known dependencies.
+#[derive(Debug, Clone, Copy)]
+struct Window<'p> {
+    /// The place of each vertex in that order.
+    place: &'p [u32],
+    begin: usize,
+    len: usize,
+}
+
+impl Window<'_> {
+    /// Returns the number of a vertex in the window, if it is inside.
+    fn number(self, vertex: u32) -> Option<u32> {
+        let number = (self.place[vertex as usize] as usize).checked_sub(self.begin)?;
+        (number < self.len).then_some(number as u32)
+    }
+
+    /// Returns the graph of the edges inside.
+    fn graph(self, order: &[u32], known: &Graph, added: &[(Edge, Choice, u32)]) -> Graph {
+        let inside = &order[self.begin..order.len().min(self.begin + self.len)];
+        let known = inside.iter().flat_map(|from| known.out(*from).map(|(to, kind)| (*from, to, kind)));
+        let all = known.chain(added.iter().map(|(edge, ..)| edge.ends()));
+        let edge = |(from, to, kind)| Some(Edge::new(self.number(from)?, self.number(to)?, kind));
+        Graph::new(inside.len(), &all.filter_map(edge).collect::<Vec<Edge>>())
+    }
+}
+
+/// The nodes of a window that each of its nodes reaches.
+struct Reachability<'p> {
+    window: Window<'p>,
+    words: usize,
+    bits: Vec<u64>,
+}
+
+impl<'p> Reachability<'p> {
+    /// Returns the number of bytes for so many vertices.
+    fn bytes(vertices: usize) -> usize {
+        let nodes = 2 * vertices;
+        nodes.div_ceil(64) * 8 * nodes
+    }
+
+    /// Returns `None` if there is a cycle.
+    fn of(graph: &Graph, window: Window<'p>, rule: CycleRule) -> Option<Reachability<'p>> {
+        let nodes = 2 * graph.len();
+        let order = reverse_topological_order(graph, rule)?;
+        let words = nodes.div_ceil(64);
+        let mut reach = Reachability { window, words, bits: vec![0; words * nodes] };
+        let mut row = vec![0u64; words];
+        for node in order {
+            row.fill(0);
+            for (next, _) in rule.out(graph, node) {
+                // If a node is reached already, so is everything that it reaches.
+                if row[next as usize / 64] >> (next % 64) & 1 == 1 {
+                    continue;
+                }
+                row[next as usize / 64] |= 1 << (next % 64);
+                let theirs = &reach.bits[next as usize * words..][..words];
+                row.iter_mut().zip(theirs).for_each(|(own, their)| *own |= their);
+            }
+            reach.bits[node as usize * words..][..words].copy_from_slice(&row);
+        }
+        Some(reach)
+    }
+
+    /// Whether there is a path inside the window.
+    fn has(&self, from: u32, to: u32) -> bool {
+        let inside = |node: u32| Some((self.window.number(node / 2)? << 1 | node & 1) as usize);
+        let reached =
+            |(from, to): (usize, usize)| self.bits[from * self.words + to / 64] >> (to % 64) & 1 == 1;
+        from == to || inside(from).zip(inside(to)).is_some_and(reached)
+    }
+
+    /// Whether an edge would close a cycle.
+    fn closes(&self, edge: Edge, rule: CycleRule) -> bool {
+        let (from, to, kind) = edge.ends();
+        let Some(start) = rule.next_node(from << 1, (to, kind)) else { return false };
+        (0..2).any(|layer| rule.ends(from << 1 | layer, from, kind) && self.has(start, from << 1 | layer))
+    }
+
+    /// Whether an edge adds no new path.
+    fn implies(&self, edge: Edge, rule: CycleRule) -> bool {
+        let (from, to, kind) = edge.ends();
+        let mut ways = (0..2)
+            .filter_map(|layer| Some((from << 1 | layer, rule.next_node(from << 1 | layer, (to, kind))?)));
+        ways.all(|(from, to)| self.has(from, to))
+    }
+}
+
+/// Returns all nodes, each after those that it leads to; `None` if there is a cycle.
+fn reverse_topological_order(graph: &Graph, rule: CycleRule) -> Option<Vec<u32>> {
+    let nodes = 2 * graph.len() as u32;
+    let mut waits = vec![0u32; nodes as usize];
+    for node in 0..nodes {
+        rule.out(graph, node).for_each(|(next, _)| waits[next as usize] += 1);
+    }
+    let mut order: Vec<u32> = (0..nodes).filter(|node| waits[*node as usize] == 0).collect();
+    let mut at = 0;
+    while let Some(node) = order.get(at).copied() {
+        at += 1;
+        for (next, _) in rule.out(graph, node) {
+            waits[next as usize] -= 1;
+            if waits[next as usize] == 0 {
+                order.push(next);
+            }
+        }
+    }
+    order.reverse();
+    (order.len() == nodes as usize).then_some(order)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transactions::search::polygraph::Version;
+    use std::cell::Cell;
+
+    /// Returns a thousand transactions of one process, of which two wrote the same object.
+    fn chain() -> (Vec<Edge>, [VersionGroup; 1]) {
+        let edges = (0..999).map(|txn| Edge::new(txn, txn + 1, kind::PROCESS)).collect();
+        let version = |writer| Version { writer, ..Version::default() };
+        (edges, [VersionGroup { versions: vec![version(500), version(501)], certain: Vec::new() }])
+    }
+
+    const SERIAL: CycleRule = CycleRule { mask: u32::MAX, execution: ExecutionKind::Serial };
+
+    #[test]
+    fn only_windows_with_open_choices_are_examined() {
+        let ((known, groups), examined) = (chain(), Cell::new(0));
+        let count = || {
+            examined.set(examined.get() + 1);
+            false
+        };
+        let saturated = Saturated::of(1_000, &known, &groups, SERIAL, 1 << 10, &count).unwrap();
+        assert_eq!(saturated.derived_orders.keys().collect::<Vec<_>>(), [&(0, 0, 1)]);
+        assert!((1..=2).contains(&examined.get()), "{} matrices", examined.get());
+    }
+
+    #[test]
+    fn the_search_for_reasons_ends_in_time() {
+        let (known, groups) = chain();
+        let saturated = Saturated::of(1_000, &known, &groups, SERIAL, 1 << 20, &|| false).unwrap();
+        let reasons = |over| saturated.reasons([(0, 0, 1)], &|| over);
+        assert_eq!(reasons(false).map(|reasons| reasons.len()), Some(1));
+        assert!(reasons(true).is_none());
+    }
+}

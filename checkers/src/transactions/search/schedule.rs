@@ -1,0 +1,419 @@
+//! Finds a serial order that explains a history by executing its transactions, with backtracking.
+//!
+//! A transaction runs after the writers of the versions that it read, and after all readers of the versions that it
+//! replaces. Of those that can run, the one with the earliest deadline goes first. If none can run, some wait for one
+//! another in a cycle, and one of the versions with readers for which they wait was written too early. Then
+//! everything back to its writer is undone, the writer has to wait for the transaction that could not replace the
+//! version, and the execution goes on. The reason is kept while the other versions on the cycle stay where they are,
+//! as in dynamic backtracking (Ginsberg, 1993). With real time the conflict is never far back, so this takes little
+//! longer than one execution. The number of steps is bounded.
+//!
+//! The caller verifies the order by executing it again. If no order is found, there may still be one.
+
+use super::version_index::{Rows, VersionIndex};
+use crate::Budget;
+use crate::transactions::direct_anomalies::NONE;
+use crate::transactions::phenomenon::Order;
+use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
+use rustc_hash::FxHashMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// The most transactions that may be undone: this many for each transaction, plus a constant.
+const UNDONE: (usize, usize) = (8, 10_000);
+
+/// Why one transaction waits for another.
+#[derive(Debug, Clone, Copy)]
+enum WaitReason {
+    /// The other transaction comes first in real time or in the session, or the waiting one reads from it.
+    Known,
+    /// The other transaction has still to read the version with this number, which the waiting one replaces.
+    Reader(u32),
+    /// Both write the same object, and the other transaction must do so first: the version of the waiting one is still
+    /// read after the deadline by which the other must have run.
+    Outlived,
+    /// Running the waiting transaction before the other one led to a conflict. The number is the index of the
+    /// [`Nogood`] that records this, among those of the waiting transaction.
+    Nogood(usize),
+}
+
+/// A transaction that ran before another which is to replace one of its versions: both, and when this was chosen.
+type Choice = (u32, u32, Moment);
+
+/// When something was chosen: twice the number of transactions that had run, plus one if it was chosen by running
+/// one; and a serial number.
+type Moment = (u32, u32);
+
+/// A learned rule: a transaction must wait for `other`, because running before it conflicts with the choices in
+/// `because`.
+#[derive(Debug, Clone)]
+struct Nogood {
+    other: u32,
+    because: Vec<Choice>,
+}
+
+impl Nogood {
+    /// Returns the time of the latest choice on which it depends, if any. Undoing that choice makes the nogood void.
+    fn since(&self) -> Option<Moment> {
+        self.because.iter().map(|choice| choice.2).max()
+    }
+}
+
+/// Returns a serial order of the `committed` transactions that explains every read and respects `respects`, or `None`
+/// if none is found. `dues` contains each `ok` transaction with its deadline, sorted by the deadline: the event of its
+/// completion, or its place in its session if events are not in the order of time.
+pub(crate) fn order(
+    table: &TxnTable,
+    committed: &[bool],
+    index: &VersionIndex,
+    respects: Order,
+    dues: &[(u32, u32)],
+    budget: &Budget,
+) -> Option<Vec<u32>> {
+    let mut run = Execution::new(table, index, respects, dues);
+    let mut waiting = (0..table.len() as u32).filter(|txn| committed[*txn as usize]).peekable();
+    loop {
+        run.ready(&mut waiting);
+        while let Some(Reverse((_, txn))) = run.ready.pop() {
+            if run.has_run(txn) || run.parked_on[txn as usize] != NONE {
+                continue;
+            }
+            match run.waits_for(txn) {
+                Some((other, _)) => run.park(txn, other),
+                None => {
+                    run.run(txn);
+                    run.ready(&mut waiting);
+                }
+            }
+        }
+        if run.due() == NONE {
+            return Some(run.order);
+        }
+        let given_up = run.undone > UNDONE.0 * table.len() + UNDONE.1 || budget.is_over();
+        if given_up || !run.resolve_conflict() {
+            return None;
+        }
+    }
+}
+
+/// The state of the execution: which transactions have run, and for what the others wait.
+struct Execution<'r> {
+    table: &'r TxnTable,
+    index: &'r VersionIndex,
+    respects: Order,
+    dues: &'r [(u32, u32)],
+    /// The deadline of each transaction, and its place in `dues`.
+    deadline: Vec<u32>,
+    due_place: Vec<u32>,
+    /// How many of `dues` have run before the first that has not.
+    dues_done: usize,
+    /// The previous transaction in the session of each, if sessions are respected.
+    previous: Vec<u32>,
+    /// For each object, its writers by their deadlines, and how many of them have run before the first that has not.
+    writers: Rows,
+    replaced: Vec<u32>,
+    /// For each version, the invocation of its last reader.
+    last_read: Vec<u32>,
+    /// The transactions that ran, and the place of each in that order, or [`NONE`].
+    order: Vec<u32>,
+    place: Vec<u32>,
+    /// The version that each object holds, and the one that it held before each version.
+    held: Vec<u32>,
+    before: Vec<u32>,
+    /// The number of transactions that have still to read each version.
+    readers_left: Vec<u32>,
+    /// Transactions that may be able to run, by deadline.
+    ready: BinaryHeap<Reverse<(u32, u32)>>,
+    /// The transaction for which each one waits; the waiting transactions, some of them no longer waiting; and linked
+    /// lists of those that wait for each.
+    parked_on: Vec<u32>,
+    parked: Vec<u32>,
+    first: Vec<u32>,
+    next: Vec<u32>,
+    /// The nogoods of each transaction; the transactions with nogoods that become void when a choice is undone; the
+    /// number of nogoods so far.
+    nogoods: FxHashMap<u32, Vec<Nogood>>,
+    voidable: BinaryHeap<(Moment, u32)>,
+    nogood_count: u32,
+    /// The number of transactions that were undone.
+    undone: usize,
+}
+
+impl<'r> Execution<'r> {
+    fn new(
+        table: &'r TxnTable,
+        index: &'r VersionIndex,
+        respects: Order,
+        dues: &'r [(u32, u32)],
+    ) -> Execution<'r> {
+        let (txns, versions, objects) = (table.len(), index.object.len(), index.initial_versions.len());
+        let deadline = deadlines(txns, index, dues);
+        let called = |readers: &[u32]| readers.iter().map(|reader| table.invoked(*reader)).max();
+        let last_read = (0..versions as u32).map(|version| called(index.readers.row(version)).unwrap_or(0));
+        let mut by_deadline: Vec<u32> = (0..txns as u32).collect();
+        by_deadline.sort_unstable_by_key(|txn| deadline[*txn as usize]);
+        let writes = by_deadline.iter().flat_map(|txn| index.changes(*txn).map(|(_, object)| (object, *txn)));
+        let mut due_place = vec![NONE; txns];
+        dues.iter().zip(0..).for_each(|((txn, _), place)| due_place[*txn as usize] = place);
+        Execution {
+            table,
+            index,
+            respects,
+            dues,
+            due_place,
+            dues_done: 0,
+            previous: if respects == Order::Process { previous(table) } else { vec![NONE; txns] },
+            writers: Rows::of(objects, writes),
+            replaced: vec![0; objects],
+            last_read: last_read.collect(),
+            deadline,
+            order: Vec::with_capacity(txns),
+            place: vec![NONE; txns],
+            held: index.initial_versions.clone(),
+            before: vec![NONE; versions],
+            readers_left: index.reader_counts(),
+            ready: BinaryHeap::new(),
+            parked_on: vec![NONE; txns],
+            parked: Vec::new(),
+            first: vec![NONE; txns],
+            next: vec![NONE; txns],
+            nogoods: FxHashMap::default(),
+            voidable: BinaryHeap::new(),
+            nogood_count: 0,
+            undone: 0,
+        }
+    }
+
+    fn has_run(&self, txn: u32) -> bool {
+        self.place[txn as usize] != NONE
+    }
+
+    /// Returns the first transaction of `dues` that has not run, or [`NONE`].
+    fn due(&self) -> u32 {
+        self.dues.get(self.dues_done).map_or(NONE, |(txn, _)| *txn)
+    }
+
+    /// Whether some other transaction must run before this one is invoked.
+    fn is_early(&self, txn: u32) -> bool {
+        let due = self.due();
+        self.respects == Order::Realtime && due != NONE && self.table.completed(due) < self.table.invoked(txn)
+    }
+
+    /// Makes those transactions ready that may run by now.
+    fn ready(&mut self, waiting: &mut std::iter::Peekable<impl Iterator<Item = u32>>) {
+        while let Some(txn) = waiting.next_if(|txn| !self.is_early(*txn)) {
+            self.push(txn);
+        }
+    }
+
+    fn push(&mut self, txn: u32) {
+        self.ready.push(Reverse((self.deadline[txn as usize], txn)));
+    }
+
+    fn park(&mut self, txn: u32, other: u32) {
+        self.parked_on[txn as usize] = other;
+        self.parked.push(txn);
+        self.next[txn as usize] = std::mem::replace(&mut self.first[other as usize], txn);
+    }
+
+    /// Returns the transaction for which this one has to wait, and why.
+    fn waits_for(&self, txn: u32) -> Option<(u32, WaitReason)> {
+        if self.is_early(txn) {
+            return Some((self.due(), WaitReason::Known));
+        }
+        let open = |other: &u32| *other != txn && !self.has_run(*other);
+        let previous = Some(self.previous[txn as usize]).filter(|previous| *previous != NONE);
+        if let Some(other) = previous.into_iter().chain(self.index.sources(txn)).find(open) {
+            return Some((other, WaitReason::Known));
+        }
+        for (at, nogood) in self.nogoods.get(&txn).into_iter().flatten().enumerate() {
+            let void = |choice: &Choice| !self.has_run(choice.0) && self.has_run(choice.1);
+            if open(&nogood.other) && !nogood.because.iter().any(void) {
+                return Some((nogood.other, WaitReason::Nogood(at)));
+            }
+        }
+        for (version, object) in self.index.changes(txn) {
+            let old = self.held[object as usize];
+            if old != NONE && self.readers_left[old as usize] > 0 {
+                let readers = self.index.readers.row(old).iter().rev();
+                if let Some(reader) = readers.copied().find(open) {
+                    return Some((reader, WaitReason::Reader(old)));
+                }
+            }
+            let last_read = self.last_read[version as usize];
+            if self.respects == Order::Realtime && last_read > self.table.invoked(txn) {
+                let writers = self.writers.row(object)[self.replaced[object as usize] as usize..].iter();
+                let mut earlier_writers =
+                    writers.copied().take_while(|writer| self.deadline[*writer as usize] < last_read);
+                if let Some(writer) = earlier_writers.find(open) {
+                    return Some((writer, WaitReason::Outlived));
+                }
+            }
+        }
+        None
+    }
+
+    fn run(&mut self, txn: u32) {
+        self.place[txn as usize] = self.order.len() as u32;
+        self.order.push(txn);
+        for (version, object) in self.index.changes(txn) {
+            let object = object as usize;
+            self.before[version as usize] = std::mem::replace(&mut self.held[object], version);
+            let writers = self.writers.row(object as u32)[self.replaced[object] as usize..].iter();
+            self.replaced[object] += writers.take_while(|writer| self.has_run(**writer)).count() as u32;
+        }
+        for version in self.index.reads.row(txn) {
+            self.readers_left[*version as usize] -= 1;
+        }
+        let mut waiting = std::mem::replace(&mut self.first[txn as usize], NONE);
+        while waiting != NONE {
+            self.parked_on[waiting as usize] = NONE;
+            self.push(waiting);
+            waiting = self.next[waiting as usize];
+        }
+        let dues = self.dues[self.dues_done..].iter();
+        self.dues_done += dues.take_while(|(due, _)| self.has_run(*due)).count();
+    }
+
+    /// Finds the transaction that ran too early, and backtracks to it. Returns false if there is none.
+    fn resolve_conflict(&mut self) -> bool {
+        let mut path: Vec<(u32, WaitReason)> = Vec::new();
+        let mut visited: FxHashMap<u32, usize> = FxHashMap::default();
+        let mut at = self.due();
+        let begin = loop {
+            if let Some(begin) = visited.get(&at) {
+                break *begin;
+            }
+            let Some((other, why)) = self.waits_for(at) else {
+                // The nogood for which it waited has become void.
+                self.undo((u32::MAX, 0));
+                return true;
+            };
+            visited.insert(at, path.len());
+            path.push((at, why));
+            at = other;
+        };
+        let mut choices = self.choices(&shortened(path.split_off(begin)));
+        let Some(latest) = choices.iter().copied().max_by_key(|choice| choice.2) else { return false };
+        choices.retain(|choice| *choice != latest);
+        self.nogood_count += 1;
+        let (txn, other, moment) = latest;
+        // If a transaction ran too early for two others, it must wait for either of them: for this one, assuming that
+        // it need not wait for the other. If that assumption is wrong as well, it waits for the other.
+        for choice in choices.iter_mut().filter(|choice| choice.2 == moment) {
+            choice.2 = (moment.0 & !1, self.nogood_count);
+        }
+        self.undo(moment);
+        let nogood = Nogood { other, because: choices };
+        self.voidable.extend(nogood.since().map(|since| (since, txn)));
+        self.nogoods.entry(txn).or_default().push(nogood);
+        true
+    }
+
+    /// Returns the choices on which a cycle of waiting transactions depends.
+    fn choices(&self, cycle: &[(u32, WaitReason)]) -> Vec<Choice> {
+        let mut choices: Vec<Choice> = Vec::new();
+        for (txn, why) in cycle {
+            match why {
+                WaitReason::Reader(version) => {
+                    let writer = self.index.writer[*version as usize];
+                    // The initial version was not chosen.
+                    if writer != NONE {
+                        choices.push((writer, *txn, (self.place[writer as usize] * 2 + 1, 0)));
+                    }
+                }
+                WaitReason::Nogood(at) => choices.extend(&self.nogoods[txn][*at].because),
+                WaitReason::Known | WaitReason::Outlived => {}
+            }
+        }
+        choices.sort_unstable_by(|one, other| other.cmp(one));
+        choices.dedup_by_key(|(txn, other, _)| (*txn, *other));
+        choices
+    }
+
+    /// Backtracks to a moment.
+    fn undo(&mut self, moment: Moment) {
+        for txn in std::mem::take(&mut self.parked) {
+            let other = std::mem::replace(&mut self.parked_on[txn as usize], NONE);
+            if other != NONE {
+                self.first[other as usize] = NONE;
+                self.push(txn);
+            }
+        }
+        let undone = self.order.split_off(self.order.len().min(moment.0 as usize / 2));
+        self.undone += undone.len() + 1;
+        for txn in undone.into_iter().rev() {
+            self.place[txn as usize] = NONE;
+            for (version, object) in self.index.changes(txn).rev() {
+                self.held[object as usize] = self.before[version as usize];
+                let deadline = self.deadline[txn as usize];
+                let writers = self.writers.row(object);
+                let sooner = writers.partition_point(|writer| self.deadline[*writer as usize] < deadline);
+                let replaced = &mut self.replaced[object as usize];
+                *replaced = sooner.min(*replaced as usize) as u32;
+            }
+            for version in self.index.reads.row(txn) {
+                self.readers_left[*version as usize] += 1;
+            }
+            self.dues_done = self.dues_done.min(self.due_place[txn as usize] as usize);
+            self.push(txn);
+        }
+        while let Some((_, txn)) = self.voidable.peek().copied().filter(|(since, _)| *since >= moment) {
+            self.voidable.pop();
+            let nogoods = self.nogoods.get_mut(&txn).into_iter();
+            nogoods.for_each(|nogoods| {
+                nogoods.retain(|nogood| nogood.since().is_none_or(|since| since < moment));
+            });
+        }
+    }
+}
+
+/// Removes the detour between two transactions of a waiting cycle that wait for readers of the same version: both
+/// wait for all of them.
+fn shortened(mut cycle: Vec<(u32, WaitReason)>) -> Vec<(u32, WaitReason)> {
+    let version = |(_, why): &(u32, WaitReason)| {
+        if let WaitReason::Reader(version) = why { Some(*version) } else { None }
+    };
+    let mut at = 0;
+    while at < cycle.len() {
+        let of = version(&cycle[at]);
+        let again = (at + 1..cycle.len()).rev().find(|again| of.is_some() && version(&cycle[*again]) == of);
+        match again {
+            // No transaction waits for itself.
+            Some(again) if at == 0 && again + 1 == cycle.len() => drop(cycle.remove(0)),
+            Some(again) => drop(cycle.drain(at + 1..=again)),
+            None => at += 1,
+        }
+    }
+    cycle
+}
+
+/// Returns the deadline of each transaction: its own, or that of a transaction that read from it, and so on.
+fn deadlines(txns: usize, index: &VersionIndex, dues: &[(u32, u32)]) -> Vec<u32> {
+    let mut deadlines = vec![NEVER; txns];
+    let mut stack = Vec::new();
+    for (txn, due) in dues {
+        stack.push(*txn);
+        while let Some(at) = stack.pop() {
+            if deadlines[at as usize] == NEVER {
+                deadlines[at as usize] = *due;
+                stack.extend(index.sources(at));
+            }
+        }
+    }
+    deadlines
+}
+
+/// Returns the previous `ok` transaction in the session of each one, or [`NONE`].
+fn previous(table: &TxnTable) -> Vec<u32> {
+    let mut last = vec![NONE; table.processes()];
+    let mut previous = vec![NONE; table.len()];
+    for txn in 0..table.len() as u32 {
+        let last = &mut last[table.process(txn) as usize];
+        previous[txn as usize] = *last;
+        if table.outcome_of(txn) == TxnOutcome::Ok {
+            *last = txn;
+        }
+    }
+    previous
+}

@@ -1,0 +1,202 @@
+//! Executions with snapshots: finds when each transaction begins and commits, and verifies an execution independently
+//! of how it was found.
+
+use super::saturate::{CycleRule, ExecutionKind};
+use crate::transactions::graph::cycle_finder::Cycle;
+use crate::transactions::graph::{Edge, Graph, kind};
+use crate::transactions::phenomenon::Order;
+use crate::transactions::txn_table::{NEVER, TxnOutcome, TxnTable};
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+
+/// A step of an execution in which transactions read from snapshots. It contains the number of the transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExecutionStep {
+    /// A transaction takes its snapshot.
+    Begin(u32),
+    /// The writes of a transaction become visible to all transactions that begin later.
+    Commit(u32),
+}
+
+impl ExecutionStep {
+    /// Returns the number of the transaction that begins or commits.
+    pub fn txn(self) -> u32 {
+        match self {
+            ExecutionStep::Begin(txn) | ExecutionStep::Commit(txn) => txn,
+        }
+    }
+}
+
+/// Returns the graph of all beginnings and commits: those of vertex `v` are `2v` and `2v + 1`. A transaction that
+/// read a replaced version began before the new one was committed; every other edge leads from a commit to where
+/// `rule` says. Auxiliary vertices neither begin nor commit, but are doubled as well.
+fn moments(vertices: usize, edges: &[Edge], rule: CycleRule) -> Graph {
+    let mut helps = vec![false; vertices];
+    let mut links: Vec<Edge> = Vec::with_capacity(edges.len() + vertices);
+    for (from, to, kind) in edges.iter().map(|edge| edge.ends()) {
+        if kind == kind::CONTINUATION {
+            helps[from as usize] = true;
+            links.extend((0..2).map(|layer| Edge::new(2 * from + layer, 2 * to + layer, kind)));
+        } else if let Some(node) = rule.next_node(2 * from, (to, kind)) {
+            links.push(Edge::new(2 * from + u32::from(kind != kind::RW), node, kind));
+        }
+    }
+    let txns = (0..vertices as u32).filter(|vertex| !helps[*vertex as usize]);
+    links.extend(txns.map(|txn| Edge::new(2 * txn, 2 * txn + 1, kind::CONTINUATION)));
+    Graph::new(2 * vertices, &links)
+}
+
+/// Finds an execution that follows all edges: the beginnings and commits of the vertices, in order. `rule` is the rule
+/// by which the expected model forbids cycles. The steps of auxiliary vertices are meaningless.
+///
+/// # Errors
+/// Some cycles that share no vertex, at most `limit`, if there is no such order.
+pub(crate) fn find_execution(
+    vertices: usize,
+    edges: &[Edge],
+    rule: CycleRule,
+    limit: usize,
+) -> Result<Vec<ExecutionStep>, Vec<Cycle>> {
+    let graph = moments(vertices, edges, rule);
+    let all = graph.components(u32::MAX);
+    if all.is_acyclic() {
+        let step = |node: u32| {
+            if node.is_multiple_of(2) {
+                ExecutionStep::Begin(node / 2)
+            } else {
+                ExecutionStep::Commit(node / 2)
+            }
+        };
+        return Ok(all.topological_order().into_iter().map(step).collect());
+    }
+    let (mut cycles, mut taken) = (Vec::new(), vec![false; vertices]);
+    for from in 0..graph.len() as u32 {
+        for (to, kind) in graph.out(from).filter(|(_, kind)| *kind != kind::CONTINUATION) {
+            let inside = all.of[from as usize] == all.of[to as usize];
+            if cycles.len() == limit || !inside || taken[from as usize / 2] || taken[to as usize / 2] {
+                continue;
+            }
+            if let Some(cycle) = shortest_cycle(&graph, (from, to, kind)) {
+                cycle.iter().for_each(|(vertex, _)| taken[*vertex as usize] = true);
+                cycles.push(cycle);
+            }
+        }
+    }
+    Err(cycles)
+}
+
+/// Returns the shortest cycle through an edge, as vertices.
+fn shortest_cycle(graph: &Graph, (from, to, first): (u32, u32, u32)) -> Option<Cycle> {
+    let mut before: FxHashMap<u32, (u32, u32)> = FxHashMap::default();
+    let mut queue = VecDeque::from([to]);
+    while let Some(at) = queue.pop_front() {
+        if at == from {
+            let (mut cycle, mut at) = (Vec::new(), at);
+            while at != to {
+                let (previous, kind) = before[&at];
+                cycle.push((previous / 2, kind));
+                at = previous;
+            }
+            cycle.push((from / 2, first));
+            cycle.reverse();
+            cycle.retain(|(_, kind)| *kind != kind::CONTINUATION);
+            return Some(cycle);
+        }
+        for (next, kind) in graph.out(at) {
+            if next != to && !before.contains_key(&next) {
+                before.insert(next, (at, kind));
+                queue.push_back(next);
+            }
+        }
+    }
+    None
+}
+
+/// The contents of all objects while an execution is verified. Lists and registers each have an implementation.
+pub(crate) trait ObjectState {
+    /// Returns the position in a transaction of the first read that would return another result than the recorded one
+    /// if the transaction began now, or `None` if there is no such read.
+    fn mismatch(&self, txn: u32) -> Option<usize>;
+    /// Applies the writes of a transaction. Returns the position in the transaction of the first write that contradicts
+    /// a recorded read, or `None` if there is none.
+    fn apply(&mut self, txn: u32) -> Option<usize>;
+}
+
+/// Why an execution does not explain a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SnapshotError {
+    /// The micro-operation at position `at` of a transaction would have read or written something else than was
+    /// recorded.
+    WrongResult { txn: u32, at: usize },
+    /// The transaction writes the object with the number `key`, but another has committed a write of it since this one
+    /// began.
+    Conflict { txn: u32, key: u32 },
+    /// The transaction had completed before another one was invoked, but commits only after that one has begun.
+    OutOfOrder { txn: u32 },
+    /// The execution contains the transaction although it failed, or does not contain it as one beginning followed by one
+    /// commit (directly, if a serial order is required).
+    Malformed { txn: u32 },
+}
+
+/// Verifies an execution: executes the steps, and checks that every read returns its recorded result; that no
+/// transaction commits an object that was committed since it began, unless only prefixes are required; that nothing
+/// comes between its beginning and commit, if a serial order is required; that no `ok` transaction is missing; and that
+/// processes or real time are respected.
+pub(crate) fn explains(
+    table: &TxnTable,
+    steps: &[ExecutionStep],
+    (execution, respects): (ExecutionKind, Order),
+    mut objects: impl ObjectState,
+) -> Result<(), SnapshotError> {
+    let mut begun = vec![NEVER; table.len()];
+    let mut committed = vec![false; table.len()];
+    // The last commit of each object, and the latest invocation of the transactions that have begun, overall and by
+    // process.
+    let (mut last, mut latest_call) = (vec![0; table.keys()], 0);
+    let mut last_call = vec![0; table.processes()];
+    for (now, step) in (1..).zip(steps) {
+        match *step {
+            ExecutionStep::Begin(txn) => {
+                if begun[txn as usize] != NEVER || table.outcome_of(txn) == TxnOutcome::Fail {
+                    return Err(SnapshotError::Malformed { txn });
+                }
+                objects.mismatch(txn).map_or(Ok(()), |at| Err(SnapshotError::WrongResult { txn, at }))?;
+                begun[txn as usize] = now;
+                latest_call = latest_call.max(table.invoked(txn));
+                let last_call = &mut last_call[table.process(txn) as usize];
+                *last_call = (*last_call).max(table.invoked(txn));
+            }
+            ExecutionStep::Commit(txn) => {
+                let end = if table.outcome_of(txn) == TxnOutcome::Ok { table.completed(txn) } else { NEVER };
+                let late = match respects {
+                    Order::Plain => false,
+                    Order::Process => end < last_call[table.process(txn) as usize],
+                    Order::Realtime => end < latest_call,
+                };
+                let began = begun[txn as usize];
+                let apart = execution == ExecutionKind::Serial && began != NEVER && began + 1 != now;
+                if began == NEVER || apart || std::mem::replace(&mut committed[txn as usize], true) {
+                    return Err(SnapshotError::Malformed { txn });
+                }
+                if late {
+                    return Err(SnapshotError::OutOfOrder { txn });
+                }
+                for mop in table.mops(txn).iter().filter(|mop| mop.is_write()) {
+                    let last = &mut last[mop.key() as usize];
+                    if *last > began && *last != now && execution != ExecutionKind::Prefixes {
+                        return Err(SnapshotError::Conflict { txn, key: mop.key() });
+                    }
+                    *last = now;
+                }
+                objects.apply(txn).map_or(Ok(()), |at| Err(SnapshotError::WrongResult { txn, at }))?;
+            }
+        }
+    }
+    let whole = |txn: u32| match table.outcome_of(txn) {
+        TxnOutcome::Ok => committed[txn as usize],
+        _ => committed[txn as usize] == (begun[txn as usize] != NEVER),
+    };
+    (0..table.len() as u32)
+        .find(|txn| !whole(*txn))
+        .map_or(Ok(()), |txn| Err(SnapshotError::Malformed { txn }))
+}

@@ -1,0 +1,312 @@
+//! Infers what the functions (`:f`) in a file of Jepsen operations mean.
+//!
+//! The same `:read` may read a register, a set, a counter or a bank, and `[1 2]` may be a value, or a key with its
+//! value. Only the responses show which. So the first records of a file are buffered until they have shown it. If later
+//! records change the picture, the file needs a second reading.
+
+use super::record::{Record, RecordType};
+use super::rows::is_row;
+use crate::formats::syntax::lexer::{Node, Tape};
+
+/// The kind of object that `read` reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Object {
+    #[default]
+    Register,
+    Counter,
+    Set,
+    Bank,
+}
+
+/// How to interpret the functions and values of one file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Dialect {
+    /// The kind of object that `read` reads.
+    pub object: Object,
+    /// Whether transactions use lists instead of registers, so that nil is an empty list.
+    pub lists: bool,
+    /// Whether `[a b]` is the value `b` of the object `a`, not a value that is a pair. `None` if no read in the file
+    /// shows it.
+    pub keyed: Option<bool>,
+    /// Whether `[a b]` is the element `b` of the queue `a`, not an element that is a pair. `None` if no dequeue in the
+    /// file shows it.
+    pub keyed_queue: Option<bool>,
+    /// Whether the value of a register is written as `[version value]`. The history contains only the value.
+    pub versioned: bool,
+    /// Whether `add` and `read` return rows with timestamps.
+    pub rows: bool,
+    /// Whether `get` reads a register. Otherwise it reads a list, or a text, which counts as the list of the strings
+    /// that were appended to it.
+    pub plain_get: bool,
+    /// Whether 0 is the value of an unwritten register.
+    pub zero_is_initial: bool,
+    /// Whether the file has completions without invocations, so that it is unknown when the calls began.
+    pub completions_only: bool,
+    /// Whether no record names its process. Then all records belong to a single process.
+    pub anonymous: bool,
+    /// Whether registers are deleted. Then nil is a value like any other, which is written first and by each deletion.
+    pub deletes: bool,
+    /// Whether transactions are written as `[key transaction]`.
+    pub keyed_txns: bool,
+    /// Whether `publish` and `fetch` use a queue, not a stream.
+    pub publishes_to_queue: bool,
+}
+
+/// The shapes of the values seen so far.
+#[derive(Debug, Clone, Copy, Default)]
+struct Shapes {
+    integer: bool,
+    items: bool,
+    map: bool,
+    other: bool,
+}
+
+impl Shapes {
+    fn add(&mut self, node: Node) {
+        match node {
+            Node::Nil => {}
+            Node::Int(_) => self.integer = true,
+            Node::Items { .. } => self.items = true,
+            Node::Map { .. } => self.map = true,
+            _ => self.other = true,
+        }
+    }
+
+    fn any(self) -> bool {
+        self.integer || self.items || self.map || self.other
+    }
+}
+
+/// The shapes of plain values, and of values behind a key.
+#[derive(Debug, Clone, Copy, Default)]
+struct ValueShapes {
+    whole: Shapes,
+    inner: Shapes,
+}
+
+impl ValueShapes {
+    fn add(&mut self, tape: &Tape, value: Option<usize>) {
+        let Some(value) = value else { return };
+        self.whole.add(tape.node(value));
+        self.inner.add(tape.node(tape.pair(value).map_or(value, |(_, inner)| inner)));
+    }
+}
+
+/// Whether invocations of reads name their object.
+#[derive(Debug, Clone, Copy, Default)]
+struct ObjectNaming {
+    yes: bool,
+    no: bool,
+}
+
+impl ObjectNaming {
+    fn known(self) -> Option<bool> {
+        (self.yes || self.no).then_some(self.yes)
+    }
+}
+
+/// What the records read so far show about the dialect of the file.
+#[derive(Debug, Default)]
+pub(crate) struct Survey {
+    processes: bool,
+    calls: bool,
+    completions: bool,
+    /// Whether there are operations other than transactions: Elle accepts files without invocations only for
+    /// transactions.
+    single: bool,
+    reads: ValueShapes,
+    writes: ValueShapes,
+    gets: ValueShapes,
+    objects: ObjectNaming,
+    queues: ObjectNaming,
+    versioned: bool,
+    rows: bool,
+    initial: bool,
+    adds: bool,
+    changes: bool,
+    swaps: bool,
+    counts: bool,
+    removes: bool,
+    transfers: bool,
+    appends: bool,
+    registers: bool,
+    lists: bool,
+    texts: bool,
+    keyed_txns: bool,
+    deletes: bool,
+    /// The kind of object that the user's model is about, where the records can leave it open.
+    expected: Option<Expected>,
+}
+
+/// What a model says about the object of a history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    Counter,
+    Queue,
+    Text,
+}
+
+/// The names of micro-operations.
+const PARTS: [&[u8]; 7] = [b"r", b"w", b"read", b"write", b"append", b"send", b"poll"];
+
+/// Whether the value at this place of the tape is a transaction. The function of the record does not matter: Jepsen's
+/// long-fork test uses `:read`.
+pub(crate) fn is_txn(tape: &Tape, value: usize) -> bool {
+    let Node::Items { set: false, .. } = tape.node(value) else { return false };
+    let mut parts = tape.inside(value).peekable();
+    parts.peek().is_some()
+        && parts.all(|part| {
+            let name = tape.inside(part).next().and_then(|name| tape.word(name));
+            name.is_some_and(|name| PARTS.contains(&name))
+        })
+}
+
+/// Returns the key and the transaction of `[key transaction]`, as `jepsen.independent` writes it.
+pub(crate) fn keyed_txn(tape: &Tape, value: usize) -> Option<(usize, usize)> {
+    tape.pair(value).filter(|(_, inner)| is_txn(tape, *inner))
+}
+
+impl Survey {
+    /// Starts the survey of a file that is checked against the model of this name, if one was chosen.
+    pub fn for_model(model: Option<&str>) -> Survey {
+        let expected = match model.unwrap_or_default() {
+            "counter" | "exact-counter" => Some(Expected::Counter),
+            "text" | "list" => Some(Expected::Text),
+            model if model.ends_with("queue") || model == "stack" => Some(Expected::Queue),
+            _ => None,
+        };
+        Survey { expected, ..Survey::default() }
+    }
+
+    /// Whether a read returned anything but nil, as far as the survey saw it.
+    pub fn has_results(&self) -> bool {
+        self.is_enough() || self.shapes(self.reads).any() || self.shapes(self.gets).any()
+    }
+
+    /// Returns the shapes of values without their keys.
+    fn shapes(&self, shapes: ValueShapes) -> Shapes {
+        if self.objects.known() == Some(false) { shapes.whole } else { shapes.inner }
+    }
+
+    /// Adds what a client's record shows about the dialect of the file. `kind` is the type of the record.
+    pub fn add(&mut self, tape: &Tape, record: &Record, kind: RecordType) {
+        let (invoke, ok) = (kind == RecordType::Invoke, kind == RecordType::Ok);
+        self.processes |= record.process.is_some_and(|process| tape.node(process) != Node::Nil);
+        self.calls |= invoke;
+        self.completions |= !invoke;
+        if let Some(value) = record.value
+            && is_txn(tape, value)
+        {
+            return self.transaction(tape, value);
+        }
+        if let Some((_, txn)) = record.value.and_then(|value| keyed_txn(tape, value)) {
+            self.keyed_txns = true;
+            return self.transaction(tape, txn);
+        }
+        self.single |= record.f.and_then(|f| tape.word(f)).is_some_and(|f| f != b"txn");
+        match record.f.and_then(|f| tape.word(f)).unwrap_or_default() {
+            b"read" | b"read-init" if invoke => {
+                self.versioned |= names_object(tape, record, &mut self.objects);
+            }
+            b"dequeue" | b"drain" if invoke => {
+                names_object(tape, record, &mut self.queues);
+            }
+            b"read" | b"read-init" if ok => self.reads.add(tape, record.value),
+            b"get" if ok => self.gets.add(tape, record.value),
+            b"write" | b"put" => {
+                self.changes = true;
+                self.writes.add(tape, record.value);
+            }
+            b"cas" => (self.changes, self.swaps) = (true, true),
+            b"add" => self.adds = true,
+            b"broadcast" | b"remove" | b"contains" => self.removes = true,
+            b"inc" | b"increment" | b"dec" | b"decrement" => self.counts = true,
+            b"transfer" => self.transfers = true,
+            b"append" => (self.changes, self.texts) = (true, true),
+            b"delete" => (self.changes, self.deletes) = (true, true),
+            _ => {}
+        }
+        let first = |value: usize| tape.inside(value).next().is_some_and(|first| is_row(tape, first));
+        self.rows |= ok && record.value.is_some_and(|value| is_row(tape, value) || first(value));
+        self.initial |= record.f.is_some_and(|f| tape.word(f) == Some(b"read-init"));
+    }
+
+    fn transaction(&mut self, tape: &Tape, value: usize) {
+        for part in tape.inside(value) {
+            let last = tape.inside(part).nth(2).map(|last| tape.node(last));
+            self.lists |= matches!(last, Some(Node::Items { .. }));
+            match tape.inside(part).next().and_then(|name| tape.word(name)) {
+                Some(b"append") => self.appends = true,
+                Some(b"r" | b"read") | None => {}
+                Some(_) => self.registers = true,
+            }
+        }
+    }
+
+    /// Whether there is enough evidence to infer the dialect. At least one invocation is necessary: a file that begins
+    /// with completions may have no invocations at all.
+    pub fn is_enough(&self) -> bool {
+        let changes = self.changes || self.adds || self.counts || self.removes || self.transfers;
+        // A string that `get` returns is that of a register, unless strings are appended.
+        let gets = self.shapes(self.gets);
+        let read = self.shapes(self.reads).any() || gets.integer || gets.items || (gets.any() && self.texts);
+        self.calls && (self.rows || self.appends || self.registers || (changes && read))
+    }
+
+    /// Returns the dialect that the evidence suggests.
+    pub fn dialect(&self) -> Dialect {
+        let keyed = self.objects.known();
+        let gets = self.shapes(self.gets);
+        let is_text = self.texts || gets.items || self.expected == Some(Expected::Text);
+        let plain_get = gets.integer || !is_text;
+        let reads = self.shapes(self.reads);
+        let object =
+            self.object(if plain_get && !reads.any() { gets } else { reads }, self.shapes(self.writes));
+        Dialect {
+            object,
+            keyed_txns: self.keyed_txns,
+            deletes: self.deletes && object == Object::Register && plain_get,
+            publishes_to_queue: self.expected == Some(Expected::Queue),
+            lists: self.appends || (self.lists && !self.registers),
+            keyed,
+            keyed_queue: self.queues.known(),
+            versioned: self.versioned,
+            rows: self.rows,
+            plain_get,
+            zero_is_initial: self.initial,
+            completions_only: self.completions && !self.calls && !self.single,
+            anonymous: !self.processes,
+        }
+    }
+
+    fn object(&self, reads: Shapes, writes: Shapes) -> Object {
+        match () {
+            () if self.transfers => Object::Bank,
+            () if self.counts => Object::Counter,
+            () if self.removes => Object::Set,
+            () if self.adds && (reads.integer || reads.other) && !reads.items => Object::Counter,
+            () if self.adds && !reads.items && self.expected == Some(Expected::Counter) => Object::Counter,
+            () if self.adds => Object::Set,
+            () if self.versioned || self.swaps => Object::Register,
+            // Values that are written one by one and read together form a set: Jepsen's causal-reverse test.
+            () if self.changes && reads.items && !writes.items => Object::Set,
+            () if self.changes => Object::Register,
+            () if reads.map => Object::Bank,
+            () if reads.items => Object::Set,
+            () => Object::Register,
+        }
+    }
+}
+
+/// Records whether a read names its object, as in `[key nil]`. Returns whether it also requests a version.
+fn names_object(tape: &Tape, record: &Record, naming: &mut ObjectNaming) -> bool {
+    let nil = |place: usize| tape.node(place) == Node::Nil;
+    let both = |place: usize| tape.pair(place).is_some_and(|(a, b)| nil(a) && nil(b));
+    let inner = record.value.and_then(|value| tape.pair(value)).map(|(_, inner)| inner);
+    match record.value {
+        None => naming.no |= record.key.is_none(),
+        Some(value) if nil(value) || both(value) => naming.no |= record.key.is_none(),
+        Some(_) => naming.yes |= inner.is_some_and(|inner| nil(inner) || both(inner)),
+    }
+    record.value.is_some_and(both) || inner.is_some_and(both)
+}

@@ -1,0 +1,139 @@
+//! The fields of one record: an operation in a Jepsen history, with its type, process, function and value.
+
+use crate::Stamp;
+use crate::formats::forms;
+use crate::formats::syntax::lexer::{Node, Tape};
+
+/// The type of a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RecordType {
+    Invoke,
+    Ok,
+    Fail,
+    Info,
+}
+
+/// The process of a record, as the file names it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum SourceProcess {
+    /// The nemesis, which injects faults and is not a client.
+    Nemesis,
+    Integer(i64),
+    Name(String),
+}
+
+/// The positions of a record's fields on its tape.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Record {
+    kind: Option<usize>,
+    pub process: Option<usize>,
+    pub f: Option<usize>,
+    pub value: Option<usize>,
+    pub key: Option<usize>,
+    pub time: Option<usize>,
+    pub index: Option<usize>,
+    pub error: Option<usize>,
+    /// The field `:rebalance-log`: the partitions that a consumer lost or gained during the call.
+    pub rebalance: Option<usize>,
+    final_flag: Option<usize>,
+    start: Option<usize>,
+    commit: Option<usize>,
+    lease: Option<usize>,
+    /// When a log wrote the operation. It is only displayed, because threads log late.
+    logged: Option<usize>,
+    /// Whether the record has fields that Jepsen does not define.
+    pub has_others: bool,
+}
+
+impl Record {
+    /// Finds the fields of the record on this tape.
+    pub fn of(tape: &Tape) -> Record {
+        let mut record = Record::default();
+        for (field, value) in tape.pairs(tape.root()) {
+            match tape.word(field).unwrap_or_default() {
+                b"type" => record.kind = Some(value),
+                b"process" => record.process = Some(value),
+                b"f" => record.f = Some(value),
+                b"value" => record.value = Some(value),
+                b"key" => record.key = Some(value),
+                b"time" => record.time = Some(value),
+                b"index" => record.index = Some(value),
+                b"error" => record.error = Some(value),
+                b"rebalance-log" | b"rebalance_log" => record.rebalance = Some(value),
+                b"final?" => record.final_flag = Some(value),
+                b"start-ts" => record.start = Some(value),
+                b"commit-ts" => record.commit = Some(value),
+                b"lease-ms" => record.lease = Some(value),
+                b"logged-at" => record.logged = Some(value),
+                b"node" => {}
+                _ => record.has_others = true,
+            }
+        }
+        record
+    }
+
+    /// Returns the type of the record.
+    ///
+    /// # Errors
+    /// If there is no type, or an unknown one.
+    pub fn kind(&self, tape: &Tape) -> Result<RecordType, String> {
+        match self.kind.and_then(|kind| tape.word(kind)).ok_or("the record has no :type")? {
+            b"invoke" => Ok(RecordType::Invoke),
+            b"ok" => Ok(RecordType::Ok),
+            b"fail" => Ok(RecordType::Fail),
+            b"info" => Ok(RecordType::Info),
+            other => {
+                let other = String::from_utf8_lossy(other);
+                Err(format!("there is no type {other:?}: use invoke, ok, fail or info"))
+            }
+        }
+    }
+
+    /// Returns the process of the record. The program that wrote the file may have changed the type of its number, so
+    /// `"0"` and `0.0` are process 0.
+    ///
+    /// # Errors
+    /// If the record has no process.
+    pub fn source_process(&self, tape: &Tape) -> Result<SourceProcess, String> {
+        let process = self.process.filter(|process| tape.node(*process) != Node::Nil);
+        let process = process.ok_or("the record has no :process")?;
+        if let Some(number) = forms::integer(tape, process) {
+            return Ok(SourceProcess::Integer(number));
+        }
+        let name = forms::name(tape, process)?;
+        let word = name.strip_prefix(':').unwrap_or(&name);
+        Ok(match forms::digits(&name) {
+            Some(number) => SourceProcess::Integer(number),
+            None if word.eq_ignore_ascii_case("nemesis") => SourceProcess::Nemesis,
+            None => SourceProcess::Name(name),
+        })
+    }
+
+    /// Whether the record belongs to the final phase of a test, after all changes.
+    pub fn is_final(&self, tape: &Tape) -> bool {
+        self.final_flag.is_some_and(|last| tape.node(last) == Node::Bool(true))
+    }
+
+    /// Returns when a log wrote the operation, in nanoseconds since 1970.
+    pub fn logged_time(&self, tape: &Tape) -> Option<i64> {
+        forms::integer(tape, self.logged?)
+    }
+
+    /// Returns the timestamps of the transaction, if the system reported them as numbers.
+    pub fn stamp(&self, tape: &Tape) -> Option<Stamp> {
+        Some(Stamp { start: natural(tape, self.start), commit: natural(tape, self.commit)? })
+    }
+
+    /// Returns the requested lease of a lock in milliseconds, if there is one.
+    pub fn lease(&self, tape: &Tape) -> Option<u64> {
+        natural(tape, self.lease)
+    }
+}
+
+/// Returns the integer at this place of the tape; `None` if there is no integer, or a negative one.
+pub(crate) fn natural(tape: &Tape, at: Option<usize>) -> Option<u64> {
+    match tape.node(at?) {
+        Node::Int(number) => u64::try_from(number).ok(),
+        _ => None,
+    }
+}

@@ -1,0 +1,101 @@
+//! The text format of AWDIT (Møldrup and Pavlogiannis, PLDI 2025): `r key value` and `w key value` a line, a line of
+//! dashes after a transaction, a line of equals signs after a session. Registers have no initial value.
+
+use super::{RegisterMop, Sessions};
+use crate::TimedEvent;
+use crate::formats::syntax::lines;
+use crate::formats::syntax::prefixes::Prefixes;
+use crate::formats::{ReadError, Scanned, shown};
+use crate::jsonl::Torn;
+use crate::pieces::PieceSource;
+
+/// The content of a line.
+enum Line {
+    EndOfTransaction,
+    EndOfSession,
+    Mop {
+        write: bool,
+        key: i64,
+        value: i64,
+        /// The length of the line, if no newline ends it.
+        torn: Option<usize>,
+    },
+}
+
+/// Reads a history in this format. `visit` receives each event with the line on which its transaction begins.
+pub(crate) fn scan(
+    source: impl PieceSource,
+    visit: &mut dyn FnMut(usize, TimedEvent) -> Result<(), ReadError>,
+) -> Result<Scanned, ReadError> {
+    let mut sessions = Sessions::new(false, visit);
+    let (mut session, mut begun) = (0, 0);
+    let mut parts = Vec::new();
+    let known = Prefixes::default();
+    let mut torn = None;
+    let parse = |line: &[u8]| {
+        let parsed = parse(line)?;
+        if let Some(Line::Mop { key, value, .. }) = parsed {
+            known.add(word(key, value).as_bytes(), key.to_string().len() + 2);
+        }
+        Ok(parsed)
+    };
+    lines::scan(source, parse, |line, content| {
+        let garbled = |why: String| ReadError::Garbled { line, why };
+        let Line::Mop { write, key, value, torn: length } = content else {
+            if !parts.is_empty() {
+                sessions.transaction(begun, session, &parts, true)?;
+                parts.clear();
+            }
+            session += i64::from(matches!(content, Line::EndOfSession));
+            return Ok(());
+        };
+        if let Some(bytes) = length.filter(|_| known.continues(word(key, value).as_bytes())) {
+            if write {
+                let why = "no newline ends the last line, which could be the beginning of a longer value: add a \
+                           newline if the line is complete";
+                return Err(garbled(why.to_owned()));
+            }
+            torn = Some(Torn { line, bytes });
+            return Ok(());
+        }
+        begun = if parts.is_empty() { line } else { begun };
+        parts.push(RegisterMop::new(write, key, value).map_err(garbled)?);
+        Ok(())
+    })?;
+    if !parts.is_empty() {
+        sessions.transaction(begun, session, &parts, true)?;
+    }
+    sessions.finish()?;
+    Ok(Scanned { torn, ..Scanned::default() })
+}
+
+/// Returns a key and a value with a single space between them.
+fn word(key: i64, value: i64) -> String {
+    format!("{key} {value}")
+}
+
+/// Parses a line. Returns `None` for a comment or a blank line.
+fn parse(line: &[u8]) -> Result<Option<Line>, String> {
+    let text = line.trim_ascii();
+    let rule = |of: u8| text.first() == Some(&of) && text.iter().all(|byte| *byte == of);
+    if text.is_empty() || text.starts_with(b"#") || text.starts_with(b"//") {
+        return Ok(None);
+    }
+    if rule(b'-') || rule(b'=') {
+        return Ok(Some(if rule(b'=') { Line::EndOfSession } else { Line::EndOfTransaction }));
+    }
+    let torn = (!line.ends_with(b"\n")).then_some(line.len());
+    let fields = || {
+        let mut words = str::from_utf8(text).ok()?.split_whitespace();
+        let write = match words.next()? {
+            "w" => true,
+            "r" => false,
+            _ => return None,
+        };
+        let (key, value) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+        words.next().is_none().then_some(Line::Mop { write, key, value, torn })
+    };
+    fields()
+        .map(Some)
+        .ok_or_else(|| format!("{:?} is not r key value, w key value, ----- or =====", shown(text)))
+}

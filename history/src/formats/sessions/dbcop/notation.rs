@@ -1,0 +1,61 @@
+//! dbcop's text notation: `[x:=1 y==?] [x==1]!`, with a line of dashes after a session.
+//!
+//! `:=` writes, `==` reads, `?` is the initial value, and `!` after a transaction marks an aborted one.
+
+use crate::formats::names::{NameKind, Names};
+use crate::formats::sessions::{RegisterMop, Sessions};
+use crate::formats::syntax::encoding::NOT_UTF8;
+use crate::formats::{ReadError, shown};
+use crate::jsonl::read_line;
+use std::io::BufRead;
+
+/// Whether the first transaction of a text has this notation.
+pub(super) fn is_notation(text: &[u8]) -> bool {
+    let text = text.trim_ascii_start();
+    let end = text.iter().position(|byte| matches!(byte, b']' | b'\n')).unwrap_or(text.len());
+    text.starts_with(b"[") && text[..end].windows(2).any(|pair| pair == b":=" || pair == b"==")
+}
+
+/// Reads a history and adds each of its transactions to `sessions`. Returns the names of the variables.
+pub(super) fn scan(mut source: impl BufRead, sessions: &mut Sessions<'_>) -> Result<Names, ReadError> {
+    let (mut bytes, mut line, mut session) = (Vec::new(), 0, 0);
+    let mut names = Names::default();
+    while read_line(&mut source, line, &mut bytes)? > 0 {
+        line += 1;
+        let garbled = |why: String| ReadError::Garbled { line, why };
+        let text = str::from_utf8(&bytes).map_err(|_| garbled(NOT_UTF8.to_owned()))?;
+        let mut rest = text.split("//").next().unwrap_or_default().trim();
+        if rest.starts_with('-') && rest.bytes().all(|byte| byte == b'-') {
+            session += 1;
+            continue;
+        }
+        while !rest.is_empty() {
+            let expected = || {
+                garbled(format!("{:?} is not a transaction such as [x:=1 y==2 z==?]", shown(rest.as_bytes())))
+            };
+            let (events, after) =
+                rest.strip_prefix('[').and_then(|rest| rest.split_once(']')).ok_or_else(expected)?;
+            let mops = events.split_whitespace().map(|event| mop(event, &mut names));
+            let mops = mops.collect::<Result<Vec<RegisterMop>, String>>().map_err(garbled)?;
+            let (aborted, after) = after.strip_prefix('!').map_or((false, after), |after| (true, after));
+            sessions.transaction(line, session, &mops, !aborted)?;
+            rest = after.trim_start();
+        }
+    }
+    Ok(names)
+}
+
+fn mop(event: &str, names: &mut Names) -> Result<RegisterMop, String> {
+    let expected = || {
+        let event = shown(event.as_bytes());
+        format!("{event:?} is neither a write such as x:=1 nor a read such as x==1 or x==?")
+    };
+    let write = event.contains(":=");
+    let (name, value) = event.split_once(if write { ":=" } else { "==" }).ok_or_else(expected)?;
+    let key = names.named_key(NameKind::Other, name)?;
+    let key = i64::try_from(key.0).map_err(|_| expected())?;
+    match value {
+        "?" if !write => RegisterMop::unwritten(key),
+        value => RegisterMop::new(write, key, value.parse().map_err(|_| expected())?),
+    }
+}

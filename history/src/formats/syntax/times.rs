@@ -1,0 +1,128 @@
+//! Parses the times of records, and compares them with the order of their file.
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
+/// A time in billionths of the unit of its file, so that fractions are exact. The unit of a date is the second.
+pub(crate) type Moment = i128;
+
+/// The [`Moment`] of the number 1.
+pub(crate) const ONE: Moment = 1_000_000_000;
+
+/// Whether a text begins like a date.
+pub(crate) fn is_date(text: &str) -> bool {
+    text.as_bytes().get(4) == Some(&b'-') && text.as_bytes().get(7) == Some(&b'-')
+}
+
+/// Returns the unit of these times in nanoseconds, if their size shows that they count from 1970.
+pub(crate) fn unit_since_1970(times: impl Iterator<Item = Moment> + Clone) -> Option<i128> {
+    let (first, last) = times.clone().min().zip(times.max())?;
+    let fits = |per_second: &Moment| {
+        (ONE..10 * ONE).contains(&(first / ONE / per_second)) && last - first < first / 100
+    };
+    [1, 1_000, 1_000_000, ONE].into_iter().find(fits).map(|per_second| ONE / per_second)
+}
+
+/// Parses a number, or a date with a time of day. A date without an offset counts as UTC.
+pub(crate) fn parse(text: &str) -> Option<Moment> {
+    if is_date(text) {
+        let text = text.trim_end_matches(" UTC");
+        let civil = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
+        return text.parse::<Timestamp>().ok().or_else(civil).map(Timestamp::as_nanosecond);
+    }
+    let (whole, fraction) = text.split_once(['.', ',']).unwrap_or((text, ""));
+    let exact = || format!("{whole}{:0<9}", fraction.get(..9).unwrap_or(fraction)).parse().ok();
+    let rounded = || {
+        text.parse::<f64>().ok().filter(|number| number.abs() < 1e20).map(|number| (number * 1e9) as Moment)
+    };
+    let is_plain = fraction.bytes().all(|byte| byte.is_ascii_digit()) && (1..=20).contains(&whole.len());
+    if is_plain { exact().or_else(rounded) } else { rounded() }
+}
+
+/// Returns a time in nanoseconds, given the first and the last time of its file. The size of a time since 1970 shows its unit,
+/// and it counts from the first. Other integers are nanoseconds, as in Jepsen, and other fractions are seconds.
+pub(crate) fn nanoseconds(time: Moment, [first, last]: [Moment; 2], has_fractions: bool) -> i64 {
+    let nanoseconds = match unit_since_1970([first, last].into_iter()) {
+        Some(unit) => (time - first) / (ONE / unit),
+        None if has_fractions => time,
+        None => time / ONE,
+    };
+    i64::try_from(nanoseconds).unwrap_or(i64::MAX)
+}
+
+/// Returns the date and time near the beginning of a line of a log, in nanoseconds since 1970.
+pub(crate) fn in_log_prefix(line: &[u8]) -> Option<i64> {
+    let is_date = |date: &[u8]| matches!(date, [b'1' | b'2', _, _, _, b'-', _, _, b'-']);
+    let rest = &line[line.windows(8).take(24).position(is_date)?..];
+    let of_time = |byte: &&u8| byte.is_ascii_digit() || b":,.".contains(byte);
+    let length = 11 + rest.get(11..)?.iter().take_while(of_time).count();
+    let civil = jiff::fmt::temporal::DateTimeParser::new().parse_datetime(&rest[..length]).ok()?;
+    Offset::UTC.to_timestamp(civil).ok()?.as_nanosecond().try_into().ok()
+}
+
+/// Finds the first record whose time contradicts the order of the file.
+///
+/// Only the order between invocations and completions matters. If `:index` states the order, small differences are normal,
+/// because Jepsen takes the time of a record before it appends it. Then only an operation that ended before an earlier
+/// one began is a contradiction.
+#[derive(Debug)]
+pub(crate) struct TimeOrder {
+    /// The latest time of an invocation, of a completion, and of the invocation of a completed operation.
+    invoked: i128,
+    completed: i128,
+    finished: i128,
+    /// The line of the first contradiction.
+    pub contradiction: Option<usize>,
+}
+
+impl Default for TimeOrder {
+    fn default() -> TimeOrder {
+        TimeOrder { invoked: i128::MIN, completed: i128::MIN, finished: i128::MIN, contradiction: None }
+    }
+}
+
+impl TimeOrder {
+    /// Adds the next record, an invocation. `is_stated` is whether `:index` states the order.
+    pub fn invocation(&mut self, line: usize, time: i128, is_stated: bool) {
+        if !is_stated && time < self.completed {
+            self.contradiction.get_or_insert(line);
+        }
+        self.invoked = self.invoked.max(time);
+    }
+
+    /// Adds the next record, the completion of a call that began at `start`.
+    pub fn completion(&mut self, line: usize, start: i128, time: i128, is_stated: bool) {
+        if time < if is_stated { self.finished } else { self.invoked } {
+            self.contradiction.get_or_insert(line);
+        }
+        self.completed = self.completed.max(time);
+        self.finished = self.finished.max(start);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_exact_in_every_notation() {
+        for text in [
+            "1700000000.25",
+            "1700000000,250",
+            "2023-11-14T22:13:20.25Z",
+            "2023-11-14 22:13:20,250",
+            "2023-11-14 23:13:20.25+01",
+            "2023-11-14 22:13:20.250 UTC",
+        ] {
+            assert_eq!(parse(text), Some(1_700_000_000_250_000_000), "{text}");
+        }
+        assert_eq!(parse("1700000000000000001"), Some(1_700_000_000_000_000_001 * ONE));
+        assert_eq!((parse("1.5e3"), parse("soon"), parse("")), (Some(1_500 * ONE), None, None));
+        let millis = 1_700_000_000_000 * ONE;
+        assert_eq!(nanoseconds(millis + 3 * ONE, [millis; 2], false), 3_000_000);
+        assert_eq!(nanoseconds(ONE * ONE, [ONE * ONE, 2 * ONE * ONE], false), 1_000_000_000);
+        let logged = in_log_prefix(b"INFO [2023-11-14 22:13:20,250] jepsen worker 0");
+        assert_eq!(logged, Some(1_700_000_000_250_000_000));
+    }
+}

@@ -1,0 +1,476 @@
+//! Faults, and the evidence that they took effect.
+
+use crate::{FaultKind, MessageKind, NodeId};
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// One direction of the path between two nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Link {
+    /// The sending node.
+    pub from: NodeId,
+    /// The receiving node.
+    pub to: NodeId,
+}
+
+/// What happens to the messages on an impaired link, such as delay or loss. Rates are out of a thousand.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct LinkFault {
+    /// Extra delay of every message, in milliseconds.
+    pub delay_ms: u32,
+    /// Random additional delay of each message, up to this many milliseconds. Messages stay in order unless `reorder`
+    /// is set.
+    pub jitter_ms: u32,
+    /// The rate of lost messages, out of a thousand.
+    pub loss: u16,
+    /// The rate of duplicated messages, out of a thousand.
+    pub duplicate: u16,
+    /// The rate of messages that later ones overtake, out of a thousand.
+    pub reorder: u16,
+    /// The rate of messages in which one bit is flipped, out of a thousand. Checksums detect the change, so that the
+    /// receiver drops the message.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub corrupt: u16,
+    /// The bandwidth limit in bytes per second; zero is no limit.
+    pub bytes_per_second: u32,
+    /// Whether all messages are held back until the fault is repaired, and delivered then.
+    pub hold: bool,
+    /// Affects only messages of this kind, if set. Only the simulator can distinguish kinds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only: Option<MessageKind>,
+}
+
+/// Zero is not serialized, as in records that are older than the field.
+fn is_zero(number: &u16) -> bool {
+    *number == 0
+}
+
+/// A fault of the disk on which a node stores its data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskFault {
+    /// Every read that reaches the disk fails (EIO).
+    ReadErrors,
+    /// Every write fails (EIO).
+    WriteErrors,
+    /// Every sync fails (EIO).
+    SyncErrors,
+    /// No file can be created or grow (ENOSPC).
+    Full,
+    /// Every sync takes longer.
+    SlowSyncs {
+        /// The additional time of each sync, in milliseconds.
+        delay_ms: u32,
+    },
+}
+
+/// A limit on a resource of a node: processor time or memory, or a complete stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Pressure {
+    /// CPU time: all threads of the node together are limited to a part of one CPU.
+    Cpu {
+        /// The limit, in thousandths of one CPU.
+        permille: u16,
+    },
+    /// Memory: the node is limited to its current use and a reserve. If it needs more, the kernel kills it.
+    Memory {
+        /// How much memory the node may use in addition to its current use, in KiB.
+        spare_kib: u32,
+    },
+    /// All processes of the node are stopped by its control group. Unlike a signal, they can neither detect nor prevent
+    /// that.
+    Freeze,
+}
+
+/// What happens to data that was not synced when a node loses power.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Unsynced {
+    /// All unsynced data is lost: the system had written none of it to disk before the power failed.
+    Lost,
+    /// An arbitrary part of the unsynced data survives: the power failed while the system was writing it to disk.
+    Torn,
+}
+
+/// A corruption of files of a node while it is down.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FileCorruption {
+    /// One random bit of a data file is flipped.
+    FlipBit {
+        /// The file, relative to the data directory. If not set, a random one, with a probability proportional to its
+        /// size.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        file: Option<String>,
+    },
+    /// One bit is flipped before the end of a file, where a node cannot mistake the damage for a last write that a
+    /// crash interrupted. The bit is never flipped back.
+    Rot {
+        /// The file, relative to the data directory; the largest one if not set.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        file: Option<String>,
+    },
+    /// The end of a file is cut off.
+    Truncate {
+        /// The file, relative to the data directory; the one that was written last if not set.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        file: Option<String>,
+        /// The part to cut off, in thousandths of the file; at least one byte.
+        permille: u16,
+    },
+    /// The data of the node is copied now; later the node is killed and gets the copy, so that it loses what it wrote
+    /// in between.
+    Rollback {
+        /// The time between the copy and the kill, in milliseconds.
+        after_ms: u32,
+    },
+}
+
+/// A fault or a repair. It names the affected nodes, so that the history is exact.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fault {
+    /// Cuts these links between nodes (a network partition), in addition to those that are cut already.
+    #[serde(alias = "partition")]
+    Cut {
+        /// The name of the partition's shape, for display: `halves`, `bridge`, ….
+        shape: String,
+        /// The links to cut.
+        links: Vec<Link>,
+    },
+    /// Kills the processes of these nodes (SIGKILL).
+    Kill {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Terminates the processes of these nodes gracefully (SIGTERM).
+    Terminate {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Stops these nodes as a power failure does: data that was not synced may be lost.
+    Crash {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// What happens to data that was not synced; chosen at random if not set.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unsynced: Option<Unsynced>,
+    },
+    /// Starts these nodes again; running ones are left alone.
+    Start {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Freezes the processes of these nodes (SIGSTOP).
+    Pause {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Resumes the processes of these nodes (SIGCONT); running ones are left alone.
+    Resume {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Delays, drops or changes the messages on these links; replaces earlier impairments of them.
+    #[serde(alias = "packets")]
+    Impair {
+        /// The links to impair.
+        links: Vec<Link>,
+        /// What happens to the messages on these links.
+        #[serde(alias = "packets")]
+        trouble: LinkFault,
+    },
+    /// Changes the clocks of these nodes.
+    #[serde(alias = "clock")]
+    Skew {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// How far the clock jumps now, in milliseconds. A node's monotonic clock never jumps back.
+        jump_ms: i64,
+        /// The clock's rate from now on, in parts per million; 1,000,000 is correct.
+        rate_ppm: u32,
+    },
+    /// Injects a disk fault on these nodes; replaces their earlier disk faults.
+    #[serde(alias = "disk")]
+    Sicken {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// Which disk operations fail or are slow.
+        #[serde(alias = "disk")]
+        illness: DiskFault,
+    },
+    /// Limits a resource of these nodes; replaces their earlier limits.
+    #[serde(alias = "pressure")]
+    Press {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// The resource and its limit.
+        pressure: Pressure,
+    },
+    /// Corrupts the data of these nodes: each is killed, its files are changed, and it is started again.
+    Damage {
+        /// The affected nodes.
+        nodes: Vec<NodeId>,
+        /// How the files are changed.
+        damage: FileCorruption,
+    },
+    /// Changes the membership of the cluster through the system's own interface.
+    Members {
+        /// The nodes that join.
+        join: Vec<NodeId>,
+        /// The nodes that leave; they are stopped afterwards.
+        leave: Vec<NodeId>,
+    },
+    /// Repairs every fault of this kind.
+    Repair {
+        /// The kind of faults to repair.
+        kind: FaultKind,
+    },
+}
+
+/// The result of an attempt to inject a fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Injection {
+    /// The fault took effect, with evidence of it. That a command was sent is no evidence.
+    Installed(Evidence),
+    /// The fault did not take effect, for a legitimate reason (no leader to kill, node already down).
+    Skipped(String),
+    /// It is unknown whether the fault took effect, for this reason.
+    Doubtful(String),
+}
+
+/// The observation that proves that a fault took effect, as one line of text.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Evidence(pub String);
+
+impl Fault {
+    /// Returns the kind of this fault; a repair belongs to the kind that it undoes.
+    pub fn kind(&self) -> FaultKind {
+        match self {
+            Fault::Cut { .. } => FaultKind::Partition,
+            Fault::Kill { .. } | Fault::Terminate { .. } | Fault::Start { .. } => FaultKind::Kill,
+            Fault::Crash { .. } => FaultKind::Crash,
+            Fault::Pause { .. } | Fault::Resume { .. } => FaultKind::Pause,
+            Fault::Impair { .. } => FaultKind::Packets,
+            Fault::Skew { .. } => FaultKind::Clock,
+            Fault::Sicken { .. } => FaultKind::Disk,
+            Fault::Press { .. } => FaultKind::Pressure,
+            Fault::Damage { .. } => FaultKind::Damage,
+            Fault::Members { .. } => FaultKind::Members,
+            Fault::Repair { kind } => *kind,
+        }
+    }
+
+    /// Returns a short description of this fault, for lines with little room.
+    pub fn brief(&self) -> String {
+        match self {
+            Fault::Cut { shape, .. } => format!("cut {shape}"),
+            Fault::Impair { links, trouble } => format!("{} links {trouble}", links.len()),
+            other => other.to_string(),
+        }
+    }
+
+    /// Returns the nodes that this fault names, directly or as ends of links, ascending and without duplicates.
+    pub fn victims(&self) -> Vec<NodeId> {
+        let mut victims = match self {
+            Fault::Cut { links, .. } | Fault::Impair { links, .. } => {
+                links.iter().flat_map(|link| [link.from, link.to]).collect()
+            }
+            Fault::Kill { nodes }
+            | Fault::Terminate { nodes }
+            | Fault::Crash { nodes, .. }
+            | Fault::Start { nodes }
+            | Fault::Pause { nodes }
+            | Fault::Resume { nodes }
+            | Fault::Skew { nodes, .. }
+            | Fault::Sicken { nodes, .. }
+            | Fault::Press { nodes, .. }
+            | Fault::Damage { nodes, .. } => nodes.clone(),
+            Fault::Members { join, leave } => [join.as_slice(), leave].concat(),
+            Fault::Repair { .. } => Vec::new(),
+        };
+        victims.sort_unstable();
+        victims.dedup();
+        victims
+    }
+
+    /// Whether this undoes faults instead of injecting one.
+    pub fn is_repair(&self) -> bool {
+        matches!(self, Fault::Start { .. } | Fault::Resume { .. } | Fault::Repair { .. })
+    }
+}
+
+/// Groups links by sender, `n1→n2,n3`, so that a partition of nine nodes stays readable.
+fn paths(links: &[Link]) -> String {
+    let mut senders: Vec<NodeId> = links.iter().map(|link| link.from).collect();
+    senders.sort_unstable();
+    senders.dedup();
+    let all = senders.len() > 2 && links.len() == senders.len() * (senders.len() - 1);
+    if all {
+        return format!("every link of {}", names(&senders));
+    }
+    let from = |sender: &NodeId| {
+        let to = links.iter().filter(|link| link.from == *sender).map(|link| link.to.to_string());
+        format!("{sender}→{}", to.collect::<Vec<_>>().join(","))
+    };
+    senders.iter().map(from).collect::<Vec<_>>().join(" ")
+}
+
+fn names<T: fmt::Display>(items: &[T]) -> String {
+    items.iter().map(T::to_string).collect::<Vec<_>>().join(" ")
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}→{}", self.from, self.to)
+    }
+}
+
+impl fmt::Display for LinkFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut parts = Vec::new();
+        let mut add_part = |shown: bool, part: String| parts.extend(shown.then_some(part));
+        add_part(
+            self.delay_ms > 0 || self.jitter_ms > 0,
+            format!("delay {}+{} ms", self.delay_ms, self.jitter_ms),
+        );
+        add_part(self.loss > 0, format!("loss {}‰", self.loss));
+        add_part(self.duplicate > 0, format!("duplicate {}‰", self.duplicate));
+        add_part(self.reorder > 0, format!("reorder {}‰", self.reorder));
+        add_part(self.corrupt > 0, format!("corrupt {}‰", self.corrupt));
+        add_part(self.bytes_per_second > 0, format!("at most {} B/s", self.bytes_per_second));
+        add_part(self.hold, "hold".to_owned());
+        f.write_str(&if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") })?;
+        self.only.map_or(Ok(()), |only| write!(f, ", of {only} only"))
+    }
+}
+
+impl DiskFault {
+    /// Whether this fault makes writes or syncs fail.
+    pub fn fails_writing(self) -> bool {
+        matches!(self, DiskFault::WriteErrors | DiskFault::SyncErrors | DiskFault::Full)
+    }
+
+    /// Whether this fault makes disk operations fail, so that a node may exit. A slow disk is no reason to exit.
+    pub fn is_failure(self) -> bool {
+        !matches!(self, DiskFault::SlowSyncs { .. })
+    }
+}
+
+impl fmt::Display for DiskFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            DiskFault::ReadErrors => f.write_str("reads fail"),
+            DiskFault::WriteErrors => f.write_str("writes fail"),
+            DiskFault::SyncErrors => f.write_str("syncs fail"),
+            DiskFault::Full => f.write_str("full"),
+            DiskFault::SlowSyncs { delay_ms } => write!(f, "syncs take {delay_ms} ms longer"),
+        }
+    }
+}
+
+impl fmt::Display for Unsynced {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Unsynced::Lost => "lost",
+            Unsynced::Torn => "torn",
+        })
+    }
+}
+
+impl fmt::Display for Pressure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Pressure::Cpu { permille } => write!(f, "at most {permille}‰ of a CPU"),
+            Pressure::Memory { spare_kib } => write!(f, "at most {spare_kib} KiB more memory"),
+            Pressure::Freeze => f.write_str("frozen"),
+        }
+    }
+}
+
+impl fmt::Display for FileCorruption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let of = |file: &Option<String>| file.as_ref().map_or_else(String::new, |file| format!(" of {file}"));
+        match self {
+            FileCorruption::FlipBit { file } => write!(f, "a bit{} flipped", of(file)),
+            FileCorruption::Rot { file } => write!(f, "a bit{} flipped, before the file's end", of(file)),
+            FileCorruption::Truncate { file, permille } => {
+                write!(f, "the last {permille}‰{} cut off", of(file))
+            }
+            FileCorruption::Rollback { after_ms } => {
+                write!(f, "the writes of the last {after_ms} ms rolled back")
+            }
+        }
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Fault::Cut { shape, links } => write!(f, "cut {shape}: {}", paths(links)),
+            Fault::Kill { nodes } => write!(f, "kill {}", names(nodes)),
+            Fault::Terminate { nodes } => write!(f, "terminate {}", names(nodes)),
+            Fault::Crash { nodes, unsynced: None } => write!(f, "crash {}", names(nodes)),
+            Fault::Crash { nodes, unsynced: Some(fate) } => {
+                write!(f, "crash {}: unsynced data is {fate}", names(nodes))
+            }
+            Fault::Start { nodes } => write!(f, "start {}", names(nodes)),
+            Fault::Pause { nodes } => write!(f, "pause {}", names(nodes)),
+            Fault::Resume { nodes } => write!(f, "resume {}", names(nodes)),
+            Fault::Impair { links, trouble } => write!(f, "impair {}: {trouble}", paths(links)),
+            Fault::Skew { nodes, jump_ms, rate_ppm } => {
+                write!(f, "skew {}: jump {jump_ms} ms, rate {:.3}", names(nodes), f64::from(*rate_ppm) / 1e6)
+            }
+            Fault::Sicken { nodes, illness } => write!(f, "disk fault on {}: {illness}", names(nodes)),
+            Fault::Press { nodes, pressure } => write!(f, "pressure on {}: {pressure}", names(nodes)),
+            Fault::Damage { nodes, damage } => write!(f, "damage {}: {damage}", names(nodes)),
+            Fault::Members { join, leave } => {
+                let changes = |nodes: &[NodeId], verb: &str| {
+                    (!nodes.is_empty()).then(|| format!("{verb} {}", names(nodes)))
+                };
+                let changes: Vec<String> =
+                    [changes(join, "join"), changes(leave, "leave")].into_iter().flatten().collect();
+                write!(f, "members: {}", changes.join(", "))
+            }
+            Fault::Repair { kind } => write!(f, "repair {kind}"),
+        }
+    }
+}
+
+impl fmt::Display for Injection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Injection::Installed(Evidence(seen)) => write!(f, "installed: {seen}"),
+            Injection::Skipped(why) => write!(f, "skipped: {why}"),
+            Injection::Doubtful(why) => write!(f, "doubtful: {why}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_is_grouped_by_sender() {
+        let link = |from, to| Link { from: NodeId(from), to: NodeId(to) };
+        let cut = |links| Fault::Cut { shape: "mute".to_owned(), links }.to_string();
+        assert_eq!(cut(vec![link(1, 2), link(1, 3), link(2, 3)]), "cut mute: n1→n2,n3 n2→n3");
+        let nodes = [1, 2, 3];
+        let all = nodes.iter().flat_map(|from| nodes.iter().map(|to| link(*from, *to)));
+        let all = all.filter(|link| link.from != link.to).collect();
+        assert_eq!(cut(all), "cut mute: every link of n1 n2 n3");
+    }
+
+    #[test]
+    fn the_longest_delays_can_be_displayed() {
+        let longest = LinkFault { delay_ms: u32::MAX, jitter_ms: u32::MAX, ..LinkFault::default() };
+        assert_eq!(longest.to_string(), "delay 4294967295+4294967295 ms");
+        assert_eq!(LinkFault { jitter_ms: 1, ..LinkFault::default() }.to_string(), "delay 0+1 ms");
+        assert_eq!(LinkFault::default().to_string(), "nothing");
+    }
+}

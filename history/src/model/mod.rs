@@ -1,0 +1,15 @@
+//! What a history consists of: ids, times, calls, outcomes, faults and events.
+
+pub(crate) mod awaited_event;
+pub(crate) mod call;
+pub(crate) mod event;
+pub(crate) mod fault;
+pub(crate) mod fault_kind;
+pub(crate) mod history;
+pub(crate) mod id_info;
+pub(crate) mod ids;
+pub(crate) mod members;
+pub(crate) mod message_kind;
+pub(crate) mod outcome;
+pub(crate) mod sequence;
+pub(crate) mod time;

@@ -1,0 +1,6 @@
+//! From the faults that are requested, and a seed, to a plan.
+
+pub(crate) mod draw;
+pub(crate) mod leaderless;
+pub(crate) mod planner;
+pub(crate) mod swarm;

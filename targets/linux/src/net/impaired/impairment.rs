@@ -1,0 +1,113 @@
+//! The faults of an impaired link, such as delays and losses, and counts of what happened to its frames.
+
+use history::LinkFault;
+use serde::{Deserialize, Serialize};
+use std::ops::{Add, AddAssign, Sub};
+use std::time::Duration;
+
+/// The faults of an impaired link. The default has none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Impairment {
+    /// How much later every frame arrives.
+    pub delay: Duration,
+    /// The maximum additional delay, drawn for each frame. Frames keep their order.
+    pub jitter: Duration,
+    /// The share of frames that are lost, from 0 to 1.
+    pub loss: f64,
+    /// The share of frames that arrive twice.
+    pub duplicate: f64,
+    /// The share of frames that are overtaken by the next one.
+    pub reorder: f64,
+    /// The share of frames in which one bit is flipped. Checksums turn most of these into losses.
+    pub corrupt: f64,
+    /// The maximum rate in bytes per second; zero is no limit.
+    pub bytes_per_second: u64,
+    /// Whether every frame is held until the impairment changes.
+    pub hold: bool,
+}
+
+impl From<LinkFault> for Impairment {
+    fn from(impairment: LinkFault) -> Impairment {
+        let share = |permille: u16| f64::from(permille) / 1000.0;
+        let millis = |millis: u32| Duration::from_millis(u64::from(millis));
+        Impairment {
+            delay: millis(impairment.delay_ms),
+            jitter: millis(impairment.jitter_ms),
+            loss: share(impairment.loss),
+            duplicate: share(impairment.duplicate),
+            reorder: share(impairment.reorder),
+            corrupt: share(impairment.corrupt),
+            bytes_per_second: u64::from(impairment.bytes_per_second),
+            hold: impairment.hold,
+        }
+    }
+}
+
+/// Counts of what happened to the frames or packets on a link, by which the effect of a fault can be observed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FrameCounts {
+    /// Frames that were delivered. A frame that was delivered twice counts twice.
+    pub passed: u64,
+    /// The size of the delivered frames in bytes, as far as the kernel delivered them itself: frames on a link with delays or
+    /// losses are missing.
+    #[serde(default)]
+    pub bytes: u64,
+    /// Frames that were dropped because the link was cut.
+    pub dropped: u64,
+    /// Frames that were sent while the link was impaired, which means that it delayed, lost or changed frames.
+    pub met: u64,
+    /// Frames that were lost at random, or because too many were in transit.
+    pub lost: u64,
+    /// Frames that were delivered later because of the delay, the jitter or the maximum rate.
+    pub delayed: u64,
+    /// Frames that were delivered twice.
+    pub duplicated: u64,
+    /// Frames that were overtaken by the next one.
+    pub reordered: u64,
+    /// Frames that were delivered with a flipped bit.
+    pub corrupted: u64,
+    /// Frames that were held until the impairment changed, or still are.
+    pub held: u64,
+}
+
+impl FrameCounts {
+    /// Returns how many frames were lost, delayed, duplicated, reordered, corrupted or held by an impairment.
+    pub fn affected(&self) -> u64 {
+        self.lost + self.delayed + self.duplicated + self.reordered + self.corrupted + self.held
+    }
+
+    fn combine(self, other: FrameCounts, with: fn(u64, u64) -> u64) -> FrameCounts {
+        FrameCounts {
+            passed: with(self.passed, other.passed),
+            bytes: with(self.bytes, other.bytes),
+            dropped: with(self.dropped, other.dropped),
+            met: with(self.met, other.met),
+            lost: with(self.lost, other.lost),
+            delayed: with(self.delayed, other.delayed),
+            duplicated: with(self.duplicated, other.duplicated),
+            reordered: with(self.reordered, other.reordered),
+            corrupted: with(self.corrupted, other.corrupted),
+            held: with(self.held, other.held),
+        }
+    }
+}
+
+impl Add for FrameCounts {
+    type Output = FrameCounts;
+    fn add(self, other: FrameCounts) -> FrameCounts {
+        self.combine(other, u64::add)
+    }
+}
+
+impl Sub for FrameCounts {
+    type Output = FrameCounts;
+    fn sub(self, before: FrameCounts) -> FrameCounts {
+        self.combine(before, u64::sub)
+    }
+}
+
+impl AddAssign for FrameCounts {
+    fn add_assign(&mut self, other: FrameCounts) {
+        *self = *self + other;
+    }
+}

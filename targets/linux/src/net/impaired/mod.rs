@@ -1,0 +1,10 @@
+//! Links that delay, lose or change what they carry, in user space.
+
+pub(crate) mod delivery;
+pub(crate) mod frame_impairer;
+pub(crate) mod impaired_link;
+pub(crate) mod impairment;
+pub(crate) mod packet;
+pub(crate) mod packet_impairer;
+pub(crate) mod queue;
+pub(crate) mod switch;

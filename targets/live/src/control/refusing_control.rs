@@ -1,0 +1,62 @@
+//! The control of imaginary nodes, for tests of repairs that fail.
+
+use super::node_control::NodeControl;
+use super::transport::Transport;
+use agent::protocol::{Answer, Request};
+use history::NodeId;
+use linux::clock::{ClockShifts, Shift};
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Accepts every request about a node without doing anything, or refuses all of them.
+#[derive(Debug, Default)]
+pub struct RefusingControl {
+    refuses: AtomicBool,
+}
+
+impl RefusingControl {
+    /// Returns a control that accepts every request, also as the interface that is tested with it.
+    pub fn new() -> (Arc<RefusingControl>, Arc<dyn NodeControl>) {
+        let control = Arc::new(RefusingControl::default());
+        (Arc::clone(&control), control)
+    }
+
+    /// Sets whether requests are refused from now on.
+    pub fn refuse(&self, refuses: bool) {
+        self.refuses.store(refuses, Ordering::Relaxed);
+    }
+
+    fn answer<T>(&self, answer: T) -> Result<T, String> {
+        if self.refuses.load(Ordering::Relaxed) { Err("refused".to_owned()) } else { Ok(answer) }
+    }
+}
+
+/// The clocks of a node without a clock fault.
+const TRUE_CLOCKS: ClockShifts = {
+    let shift = Shift { ahead_ns: 0, rate_ppm: 1_000_000 };
+    ClockShifts { wall: shift, monotonic: shift }
+};
+
+impl Transport for RefusingControl {
+    fn request(&self, _: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
+        self.answer(match request {
+            Request::ChangeClock { .. } | Request::Restore => Answer::Clocks((TRUE_CLOCKS, TRUE_CLOCKS)),
+            Request::SetDiskFaults(_) => Answer::Disk(Default::default()),
+            Request::Damage { .. } => Answer::Damaged("corrupted".to_owned()),
+            Request::LimitResources { .. } => Answer::Pressure(Default::default()),
+            _ => Answer::Done,
+        })
+    }
+
+    fn send_signal(&self, _: NodeId, _: Pid, _: Signal) -> io::Result<()> {
+        self.answer(()).map_err(io::Error::other)
+    }
+
+    fn has_stopped(&self, _: NodeId, _: Pid) -> Option<bool> {
+        None
+    }
+}
