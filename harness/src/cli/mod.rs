@@ -7,6 +7,7 @@ mod clean;
 mod compare;
 mod definitions;
 mod doctor;
+mod execute;
 pub mod exit;
 mod generate;
 mod list;
@@ -29,6 +30,9 @@ use std::process::ExitCode;
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
     program::use_own();
+    if let Some(exit) = execute::execute(&std::env::args_os().collect::<Vec<_>>()) {
+        return exit.into();
+    }
     let (args, mapping, matches) = match mapping::parse(typed::normalized(std::env::args_os())) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -42,7 +46,7 @@ pub fn main() -> ExitCode {
     }
     match args.command {
         Command::Test(options) => test::test(*options).into(),
-        Command::Record(options) => test::record(&options).into(),
+        Command::Record(options) => test::record(options.spec()).into(),
         Command::Machine => vm::run_guest(),
         Command::Check(options) => check::check(&options, &mapping).into(),
         Command::Bench(options) => bench::bench(&options).into(),

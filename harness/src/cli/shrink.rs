@@ -38,7 +38,7 @@ pub fn silently(run: &Path, store: PathBuf, time: Duration) -> Option<(String, P
 }
 
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> {
-    let (history, spec) = (run.history()?, run.args.outline());
+    let (history, spec) = (run.history()?, run.spec.clone());
     let analysis = analyze::analyze_history(
         &history,
         &CheckSpec::of(&run.test),

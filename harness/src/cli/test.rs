@@ -6,7 +6,7 @@ use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
 use crate::report::text;
 use crate::run::{PreparedTest, RunResult, Test};
-use crate::spec::command;
+use crate::spec::{TestSpec, command};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde_json::json;
@@ -30,12 +30,13 @@ pub fn test(args: TestArgs) -> Exit {
     }
 }
 
-/// Runs `tribunal record`, the command that runs a test inside a virtual machine. The host checks the history, so the
-/// exit code only says whether it was recorded.
-pub fn record(args: &TestArgs) -> Exit {
+/// Runs a test inside a virtual machine. The host checks the history, so the exit code only says whether it was recorded.
+pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
     terminal::start_logging();
-    let mut progress = Progress::new(args.time_limit, !args.quiet);
-    let recorded = prepare(args).and_then(|test| test.record_inside(&mut progress, &*signals::stop_flag()?));
+    let recorded = spec.and_then(|spec| {
+        let mut progress = Progress::new(spec.time_limit, true);
+        Test::from(spec).prepare()?.record_inside(&mut progress, &*signals::stop_flag()?)
+    });
     recorded.map_or_else(|error| terminal::fail(&error, Exit::Harness), |()| Exit::Valid)
 }
 

@@ -16,8 +16,9 @@ impl PreparedTest {
         let (spec, faults, run) = (&test.spec, &self.deployed.faults, &self.run_directory.path);
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         // The original files may change or vanish; the copies stay with the run.
-        let words = || passwords::hide(&command::words(&self.assembly.reproducible(faults), Some(run)));
-        let reproduce = if test.is_built_in() { words() } else { Vec::new() };
+        let repeated = test.is_built_in().then(|| self.assembly.reproducible(faults).naming_copies(run));
+        let reproduce =
+            repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
         let (nemesis_file, plan_file) = match &spec.faults {
             Faults::File { file, .. } => (Some(file.clone()), None),
             Faults::Plan(plan) => (None, plan.file().map(Path::to_owned)),
@@ -29,6 +30,7 @@ impl PreparedTest {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
             reproduce,
+            spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
             started: self.started.clone(),
             system: system.name().to_owned(),
             target: spec.on.name().to_owned(),

@@ -3,8 +3,8 @@
 use super::main_loop::EndReason;
 use super::prepared::UncheckedRun;
 use super::{PreparedTest, Reporter, program};
-use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
-use crate::spec::{Faults, Target, TestSpec, VmOptions, command, operations};
+use crate::spec::faults::PLAN_FILE;
+use crate::spec::{Target, TestSpec, VmOptions};
 use crate::store::observations::{self, Observations};
 use cluster::HarnessError;
 use history::Time;
@@ -59,12 +59,12 @@ impl PreparedTest {
                 "a workload of your own cannot run in a virtual machine",
             ));
         };
-        let inputs = [
-            (spec.faults.is_plan(), PLAN_FILE),
-            (spec.operations.is_some(), operations::FILE),
-            (matches!(spec.faults, Faults::File { .. }), NEMESIS_FILE),
-        ];
-        let place = |name| (Path::new(INPUTS).join(name), self.run_directory.path.join(name));
+        let mut inside = inside(spec.clone());
+        let files = inside
+            .files()
+            .into_iter()
+            .map(|(file, name)| (file.clone(), self.run_directory.path.join(name)))
+            .collect();
         let mut options = engine.for_engine();
         options.program = options.program.or(program::of_library()?);
         let machine = MachineSpec {
@@ -74,12 +74,11 @@ impl PreparedTest {
             kernel: kernel.as_deref(),
             image: engine.image.as_deref().map(|name| (name, options)),
             store: &spec.store,
-            files: inputs
-                .into_iter()
-                .filter(|(is_named, _)| *is_named)
-                .map(|(_, name)| place(name))
-                .collect(),
-            arguments: &|system| arguments_inside(TestSpec { system, ..spec.clone() }),
+            files,
+            arguments: &|system| {
+                let json = TestSpec { system, ..inside.clone() }.to_json_with_passwords();
+                vec![program::EXECUTE_INSIDE.to_owned(), vm::STORE.to_owned(), json.unwrap_or_default()]
+            },
             seed: self.assembly.seed,
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),
         };
@@ -181,8 +180,8 @@ impl PreparedTest {
     }
 }
 
-/// Returns the arguments of the program in the machine.
-fn arguments_inside(spec: TestSpec) -> Vec<String> {
+/// Returns the test that the program in the machine runs.
+fn inside(spec: TestSpec) -> TestSpec {
     let inside = TestSpec {
         on: Target::Netns,
         store: PathBuf::from(vm::STORE),
@@ -191,9 +190,7 @@ fn arguments_inside(spec: TestSpec) -> Vec<String> {
         branch: Vec::new(),
         ..spec
     };
-    let mut words = command::words(&inside, Some(Path::new(INPUTS)));
-    "record".clone_into(&mut words[0]);
-    words
+    inside.naming_copies(Path::new(INPUTS))
 }
 
 fn pass_on(notice: Notice<'_>, reporter: &mut dyn Reporter) {

@@ -10,6 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The environment variable with the path of the program, for tests that use the library.
 const VARIABLE: &str = "TRIBUNAL_PROGRAM";
 
+/// The first argument with which the program runs a test for another process. The store and the test as JSON follow.
+pub const EXECUTE: &str = "execute";
+/// The same inside a virtual machine, whose host checks the history.
+pub const EXECUTE_INSIDE: &str = "execute-inside";
+
 static IS_THIS_PROCESS: AtomicBool = AtomicBool::new(false);
 
 /// Declares that the executable of this process is the program.

@@ -1,10 +1,9 @@
 //! Builds the command line that repeats a run.
 
-use super::faults::{NEMESIS_FILE, PLAN_FILE};
 use super::target::REMOTE_DIR;
 use super::{
     Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, EngineOptions, Faults, HostOptions, Input, Operations,
-    SimOptions, Target, TestSpec, operations,
+    SimOptions, Target, TestSpec,
 };
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -12,8 +11,8 @@ use std::time::Duration;
 
 /// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default, except
 /// `--password`. Other options may contain passwords too: `passwords::hide` must be called before the arguments are stored
-/// or printed. Plan, nemesis file and operations are named in the directory `copies`, or else as they were read.
-pub fn words(args: &TestSpec, copies: Option<&Path>) -> Vec<String> {
+/// or printed.
+pub fn words(args: &TestSpec) -> Vec<String> {
     // Destructured completely, so that the compiler reports a missing option.
     let TestSpec {
         system,
@@ -65,7 +64,7 @@ pub fn words(args: &TestSpec, copies: Option<&Path>) -> Vec<String> {
     words.span("--time-limit", Some(*time_limit), Some(30_000));
     words.span("--nemesis-interval", *nemesis_interval, usual(5_000, *swarm));
     words.span("--timeout", *timeout, usual(1_000, *swarm));
-    words.files(faults, operations.as_ref(), copies);
+    words.files(faults, operations.as_ref());
     words.if_some("--nemesis", faults.list());
     words.if_some("--bug", bug.as_deref());
     words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
@@ -129,16 +128,13 @@ impl Words {
         self.if_some(name, path.map(|path| path.display()));
     }
 
-    fn files(&mut self, faults: &Faults, operations: Option<&Input<Operations>>, copies: Option<&Path>) {
-        let copy = |name: &str, original: Option<&Path>| {
-            copies.map(|run| run.join(name)).or(original.map(Path::to_owned))
-        };
+    fn files(&mut self, faults: &Faults, operations: Option<&Input<Operations>>) {
         if let Faults::Plan(plan) = faults {
-            self.path("--plan", copy(PLAN_FILE, plan.file()).as_ref());
+            self.if_some("--plan", plan.file().map(Path::display));
         }
-        self.path("--operations", operations.and_then(|given| copy(operations::FILE, given.file())).as_ref());
+        self.if_some("--operations", operations.and_then(Input::file).map(Path::display));
         if let Faults::File { file, .. } = faults {
-            self.path("--nemesis-file", copy(NEMESIS_FILE, Some(file)).as_ref());
+            self.path("--nemesis-file", Some(file));
         }
     }
 
@@ -214,151 +210,36 @@ mod tests {
         spec_of_words(&words[1..])
     }
 
-    fn command(spec: &TestSpec) -> Vec<String> {
-        words(spec, None)
-    }
-
-    /// Together these lines set every option to a value other than its default.
-    const LINES: [&[&str]; 8] = [
-        &["test", "raft"],
-        &["test", "raft", "--on", "docker", "--compose", "compose.yaml"],
-        &[
-            "test",
-            "raft",
-            "--on",
-            "vm",
-            "--kernel",
-            "linux/boot/vmlinuz",
-            "--branch",
-            "1.5s:3",
-            "--delay-threads",
-        ],
-        &[
-            "test",
-            "raft",
-            "--on",
-            "sim",
-            "--seed",
-            "7",
-            "--workload",
-            "append",
-            "--expect",
-            "serializable",
-            "--keys",
-            "4",
-            "--key-dist",
-            "zipf",
-            "--ops-per-key",
-            "50",
-            "--txn-length",
-            "2-3",
-            "--lease",
-            "2s",
-            "--retry",
-            "--nodes",
-            "3",
-            "--concurrency",
-            "3n",
-            "--rate",
-            "0.5",
-            "--time-limit",
-            "90s",
-            "--nemesis-interval",
-            "1500ms",
-            "--timeout",
-            "2s",
-            "--nemesis",
-            "partition:ring,kill@new-leader",
-            "--bug",
-            "stale-local-reads",
-            "--snapshot-every",
-            "50",
-            "--black-box",
-            "--no-heal",
-            "--fail-fast=false",
-            "--allow-missing",
-            "--store",
-            "a place/b",
-            "--time-budget",
-            "5m",
-            "--keep-data",
-        ],
+    /// Together these lines set every option to a value other than its default. `␣` is a blank within a word.
+    const LINES: [&str; 8] = [
+        "raft",
+        "raft --on docker --compose compose.yaml",
+        "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads",
+        "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \
+         --ops-per-key 50 --txn-length 2-3 --lease 2s --retry --nodes 3 --concurrency 3n --rate 0.5 \
+         --time-limit 90s --nemesis-interval 1500ms --timeout 2s --nemesis partition:ring,kill@new-leader \
+         --bug stale-local-reads --snapshot-every 50 --black-box --no-heal --fail-fast=false --allow-missing \
+         --store a␣place/b --time-budget 5m --keep-data",
         // With --swarm, defaults must be repeated too.
-        &[
-            "test",
-            "raft",
-            "--nemesis-file",
-            "it's mine.toml",
-            "--swarm",
-            "--fail-fast",
-            "--concurrency",
-            "2n",
-            "--timeout",
-            "1s",
-            "--lease",
-            "500ms",
-            "--nemesis-interval",
-            "5s",
-        ],
-        &[
-            "test",
-            "./kv.toml",
-            "--client-option",
-            "isolation=serializable",
-            "--on",
-            "docker",
-            "--image",
-            "kv:latest",
-            "--set",
-            "a=b c",
-        ],
-        &[
-            "test",
-            "raft",
-            "--on",
-            "docker",
-            "--docker-command",
-            "podman",
-            "--static-binary",
-            "/opt/tribunal",
-            "--containers",
-            "a,b,c",
-            "--plan",
-            "plan.json",
-            "--operations",
-            "operations.json",
-        ],
-        &[
-            "test",
-            "raft",
-            "--on",
-            "ssh",
-            "--hosts",
-            "hosts",
-            "--ssh-user",
-            "me",
-            "--ssh-port",
-            "2222",
-            "--ssh-config",
-            "ssh.conf",
-            "--key",
-            "id",
-            "--known-hosts",
-            "known",
-            "--accept-new-hosts",
-            "--sudo",
-            "--remote-dir",
-            "/srv/x",
-        ],
+        "raft --nemesis-file it's␣mine.toml --swarm --fail-fast --concurrency 2n --timeout 1s --lease 500ms \
+         --nemesis-interval 5s",
+        "./kv.toml --client-option isolation=serializable --on docker --image kv:latest --set a=b␣c",
+        "raft --on docker --docker-command podman --static-binary /opt/tribunal --containers a,b,c --plan \
+         plan.json --operations operations.json",
+        "raft --on ssh --hosts hosts --ssh-user me --ssh-port 2222 --ssh-config ssh.conf --key id \
+         --known-hosts known --accept-new-hosts --sudo --remote-dir /srv/x",
     ];
 
     #[test]
     fn every_option_is_repeated_with_the_same_meaning() {
         let mut repeated = Vec::new();
-        for words in LINES {
+        for line in LINES {
+            let words: Vec<String> =
+                format!("test {line}").split(' ').map(|word| word.replace('␣', " ")).collect();
+            let words: &[&str] = &words.iter().map(String::as_str).collect::<Vec<_>>();
             let (args, secret) = (parsed(words), [words, &["--password", "open sesame"]].concat());
-            let mut repeated_words = command(&args);
-            assert!(!command(&parsed(&secret)).iter().any(|word| word.contains("sesame")));
+            let mut repeated_words = super::words(&args);
+            assert!(!super::words(&parsed(&secret)).iter().any(|word| word.contains("sesame")));
             let parsed_again = parsed(&repeated_words.iter().map(String::as_str).collect::<Vec<_>>());
             assert_eq!(parsed_again, args, "{repeated_words:?}");
             repeated.append(&mut repeated_words);
@@ -376,7 +257,7 @@ mod tests {
 
     #[test]
     fn quoted_words_are_parsed_unchanged_by_a_shell() {
-        let words = command(&parsed(&["test", "raft", "--plan", "it's a plan; $HOME"]));
+        let words = super::words(&parsed(&["test", "raft", "--plan", "it's a plan; $HOME"]));
         let script = format!("printf '%s\\n' {}", quote_for_shell(&words));
         let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
         assert_eq!(String::from_utf8(output.stdout).unwrap().lines().collect::<Vec<_>>(), words);

@@ -1,5 +1,7 @@
 //! The parts of a test that users can write into files.
 
+use super::faults::{NEMESIS_FILE, PLAN_FILE};
+use super::{TestSpec, operations};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use nemesis::Plan;
@@ -28,6 +30,11 @@ pub enum Input<T> {
 }
 
 impl<T: Serialize> Input<T> {
+    /// Names a file that is yet to be read.
+    pub(crate) fn unread(file: PathBuf) -> Input<T> {
+        Input::Text { file, text: String::new() }
+    }
+
     /// Returns the file that it was read from.
     pub fn file(&self) -> Option<&Path> {
         if let Input::Text { file, .. } = self { Some(file) } else { None }
@@ -90,6 +97,44 @@ impl Faults {
     /// Whether they come from a nemesis file or a plan.
     pub(crate) fn is_written(&self) -> bool {
         matches!(self, Faults::File { .. } | Faults::Plan(_))
+    }
+}
+
+impl TestSpec {
+    /// Returns the paths of the files that the test names, each with the name of its copy in a run directory.
+    pub(crate) fn files(&mut self) -> Vec<(&mut PathBuf, &'static str)> {
+        let faults = match &mut self.faults {
+            Faults::File { file, .. } => Some((file, NEMESIS_FILE)),
+            Faults::Plan(Input::Text { file, .. }) => Some((file, PLAN_FILE)),
+            _ => None,
+        };
+        let operations = match &mut self.operations {
+            Some(Input::Text { file, .. }) => Some((file, operations::FILE)),
+            _ => None,
+        };
+        faults.into_iter().chain(operations).collect()
+    }
+
+    /// Returns the test with only the paths of its operations and faults: those of their copies in a run directory.
+    pub(crate) fn naming_copies(mut self, run: &Path) -> TestSpec {
+        self.operations = self.operations.map(|_| Input::unread(run.join(operations::FILE)));
+        self.faults = match self.faults {
+            Faults::File { .. } => Faults::File { file: run.join(NEMESIS_FILE), text: String::new() },
+            Faults::Plan(_) => Faults::Plan(Input::unread(run.join(PLAN_FILE))),
+            other => other,
+        };
+        self
+    }
+
+    /// Returns the test with the contents of the files that it names.
+    pub(crate) fn with_files_read(mut self) -> Result<TestSpec, HarnessError> {
+        if let Some(Input::Text { file, .. }) = &self.operations {
+            self.operations = Some(Input::read(file)?);
+        }
+        if let Faults::File { file, text } | Faults::Plan(Input::Text { file, text }) = &mut self.faults {
+            *text = read(file)?;
+        }
+        Ok(self)
     }
 }
 

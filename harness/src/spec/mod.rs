@@ -217,7 +217,8 @@ mod tests {
         let text = serde_json::to_string(&spec).unwrap();
         assert!(!text.contains("sesame") && !format!("{spec:?}").contains("sesame"), "{text}");
         let read: TestSpec = serde_json::from_str(&text).unwrap();
-        assert_eq!(command::words(&read, None), passwords::hide(&command::words(&spec, None)));
+        assert_eq!(command::words(&read), passwords::hide(&command::words(&spec)));
+        assert_eq!(serde_json::from_str::<TestSpec>(&spec.to_json_with_passwords().unwrap()).unwrap(), spec);
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Hides passwords in command lines before they are stored or printed, and takes them from the environment when such a
 //! command line is used again.
 
+use super::{HostOptions, Target, TestSpec};
+use cluster::HarnessError;
 use serde::{Deserialize, Serialize, Serializer};
 use std::env;
 use std::fmt::{self, Debug, Formatter};
@@ -63,6 +65,21 @@ impl Debug for Setting {
 impl Serialize for Setting {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&self.shown())
+    }
+}
+
+impl TestSpec {
+    /// Returns the test as JSON for another process of this program. Unlike its serialisation, this has the passwords.
+    pub(crate) fn to_json_with_passwords(&self) -> Result<String, HarnessError> {
+        let mut json =
+            serde_json::to_value(self).map_err(|why| HarnessError::new("pass on the test", why))?;
+        for (field, settings) in [("set", &self.set), ("client_option", &self.client_option)] {
+            json[field] = settings.iter().map(|setting| setting.0.as_str()).collect();
+        }
+        if let Target::Ssh(HostOptions { password: Some(password), .. }) = &self.on {
+            json["on"]["ssh"]["password"] = password.0.as_str().into();
+        }
+        Ok(json.to_string())
     }
 }
 

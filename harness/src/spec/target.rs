@@ -133,6 +133,14 @@ impl Target {
         matches!(self, Target::Vm(_))
     }
 
+    /// Returns the options of the container engine, if the target can use one.
+    pub(crate) fn engine(&mut self) -> Option<&mut EngineOptions> {
+        match self {
+            Target::Docker(engine) | Target::Vm(VmOptions { engine, .. }) => Some(engine),
+            _ => None,
+        }
+    }
+
     /// Returns the containers of the user in which the nodes run, if any.
     pub(crate) fn containers(&self) -> &[String] {
         if let Target::Docker(engine) = self { &engine.containers } else { &[] }

@@ -2,7 +2,7 @@
 
 use super::run_directory::{DEFINITION_FILE, RunDirectory};
 use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::{Target, operations};
+use crate::spec::{EngineOptions, Target, operations};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -179,6 +179,17 @@ fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
 fn without_own_programs(text: &str) -> Result<String, HarnessError> {
     let failed = |error| HarnessError::new("write the configuration of the run", error);
     let mut test: Value = serde_json::from_str(text).map_err(failed)?;
+    if let Some(on) = test.pointer_mut("/spec/on")
+        && let Ok(mut target) = Target::deserialize(&*on)
+    {
+        if let Target::Vm(machine) = &mut target {
+            machine.kernel = None;
+        }
+        if let Some(engine) = target.engine() {
+            (engine.command, engine.program) = (EngineOptions::default().command, None);
+        }
+        *on = serde_json::to_value(target).map_err(failed)?;
+    }
     for option in OWN_PROGRAMS {
         if let Some(words) = test["again"].as_array_mut()
             && let Some(at) = words.iter().position(|word| word == option)

@@ -1,7 +1,7 @@
 //! The run directory, which holds the files of a run.
 
-use crate::spec::TxnLength;
 use crate::spec::faults::PLAN_FILE;
+use crate::spec::{TestSpec, TxnLength, command};
 use cluster::HarnessError;
 use nemesis::Plan;
 use serde::{Deserialize, Serialize};
@@ -25,6 +25,9 @@ pub struct TestFile {
     #[serde(default)]
     #[serde(rename = "again")]
     pub reproduce: Vec<String>,
+    /// The same as a value, for [`TestFile::spec`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) spec: Option<serde_json::Value>,
     /// The start time in the local time zone, such as `20260314T092653.589`.
     pub started: String,
     /// The name of the system under test.
@@ -114,6 +117,13 @@ pub struct TestFile {
 }
 
 impl TestFile {
+    /// Returns the test that repeats the run, with only the paths of its files. `None` for runs of older versions, for those with
+    /// parts of a program in Rust, and if someone has changed [`TestFile::reproduce`], which then counts.
+    pub fn spec(&self) -> Option<TestSpec> {
+        let spec = TestSpec::deserialize(self.spec.as_ref()?).ok()?;
+        (command::words(&spec) == self.reproduce).then_some(spec)
+    }
+
     /// Describes the run in a few words: system, bug, target and workload.
     pub fn title(&self) -> String {
         let bug = self.bug.as_ref().map(|bug| format!(" with the bug {bug}")).unwrap_or_default();

@@ -1,6 +1,6 @@
 //! Turns the options of `tribunal test` into the description of a test.
 
-use super::target_options::misplaced_options;
+use super::target_options::{misplaced_options, without_ignored_options};
 use super::{EngineArgs, SshArgs, Target, TestArgs};
 use crate::spec::{
     self, EngineOptions, Faults, HostOptions, Input, Secret, Setting, SimOptions, TestSpec, VmOptions,
@@ -9,17 +9,16 @@ use cluster::HarnessError;
 use std::path::{Path, PathBuf};
 
 impl TestArgs {
+    /// Returns the test that the words of a stored or typed command line describe, without reading its files.
+    pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
+        let args = without_ignored_options(TestArgs::parse(words)?).0;
+        refuse_without_effect(&args).map(|()| args.outline()).map_err(|error| error.to_string())
+    }
+
     /// Returns the test, with the contents of the files that the options name.
     pub(crate) fn spec(&self) -> Result<TestSpec, HarnessError> {
         refuse_without_effect(self)?;
-        let mut spec = self.outline();
-        spec.operations = self.operations.as_deref().map(Input::read).transpose()?;
-        spec.faults = match (&self.plan, &self.nemesis_file) {
-            (Some(plan), _) => Faults::read_plan(plan)?,
-            (_, Some(file)) => Faults::read_file(file)?,
-            _ => spec.faults,
-        };
-        Ok(spec)
+        self.outline().with_files_read()
     }
 
     /// Returns the test with empty files in place of those that the options name, and without the options of other targets.
@@ -74,7 +73,7 @@ impl TestArgs {
                 spec::Target::Sim(_) => spec::Target::Sim(SimOptions { black_box, snapshot_every }),
                 other => other,
             },
-            operations: operations.map(unread),
+            operations: operations.map(Input::unread),
             faults: faults(plan, nemesis_file, nemesis),
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
@@ -84,13 +83,9 @@ impl TestArgs {
     }
 }
 
-fn unread<T>(file: PathBuf) -> Input<T> {
-    Input::Text { file, text: String::new() }
-}
-
 fn faults(plan: Option<PathBuf>, file: Option<PathBuf>, list: Option<String>) -> Faults {
     let file = file.map(|file| Faults::File { file, text: String::new() });
-    plan.map(unread).map(Faults::Plan).or(file).or(list.map(Faults::List)).unwrap_or_default()
+    plan.map(Input::unread).map(Faults::Plan).or(file).or(list.map(Faults::List)).unwrap_or_default()
 }
 
 /// Refuses options that the run would ignore although they change what is tested.
@@ -110,7 +105,8 @@ pub fn refuse_without_effect(args: &TestArgs) -> Result<(), HarnessError> {
     if args.snapshot_every.is_some() && on != Target::Sim {
         return refused("--snapshot-every", "it requires --on sim".to_owned());
     }
-    args.outline().refuse_without_effect()
+    // The rest depends on the target that is chosen.
+    if on == Target::Auto { Ok(()) } else { args.outline().refuse_without_effect() }
 }
 
 impl Target {

@@ -10,11 +10,10 @@ use crate::cli::args::{CompareArgs, TestArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::terminal::signals;
-use crate::cli::test::prepare as prepare_test;
-use crate::run::{RunResult, Silent};
+use crate::run::{RunResult, Silent, Test};
 use crate::spec::command::quote_for_shell;
 use crate::spec::passwords;
-use crate::spec::setup;
+use crate::spec::{Faults, TestSpec, setup};
 use crate::store::run_directory::TestFile;
 use crate::store::runs;
 use checkers::Verdict;
@@ -83,7 +82,7 @@ pub fn compare(args: &CompareArgs) -> Exit {
         Ok(stop) => stop,
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
-    let run = |args| prepare_test(&args)?.measuring_resources().unlinked().run(&mut Silent, &stop);
+    let run = |spec| Test::from(spec).prepare()?.measuring_resources().unlinked().run(&mut Silent, &stop);
     let (mut comparison, mut exit) = (Comparison { options, systems: Vec::new() }, Exit::Valid);
     for (system, runs) in tests {
         let (measured, ended) = measure_system(&system, runs, &stop, run);
@@ -115,8 +114,8 @@ pub fn compare(args: &CompareArgs) -> Exit {
 struct Prepared {
     /// The options of `tribunal test` for every run, without passwords.
     options: Vec<String>,
-    /// The arguments of every run by system.
-    tests: Vec<(String, Vec<TestArgs>)>,
+    /// Every test by system.
+    tests: Vec<(String, Vec<TestSpec>)>,
     /// The workload and the consistency model of each system, as in [`SystemMeasurement::level`].
     levels: Vec<(String, String)>,
     /// What to know about the faults that were chosen.
@@ -146,14 +145,15 @@ fn prepare(args: &CompareArgs) -> Result<Prepared, HarnessError> {
             TestArgs::parse(words).map_err(|why| HarnessError::new("use the options after `--`", why))?;
         let (on, _) = target_options::resolve(parsed.on)?;
         let first = parsed.seed.unwrap_or(1);
-        let run = |seed| TestArgs { on, seed: Some(seed), store: args.store.clone(), ..parsed.clone() };
+        let spec = TestArgs { on, store: args.store.clone(), ..parsed }.spec()?;
+        let run = |seed| TestSpec { seed: Some(seed), ..spec.clone() };
         tests.push((system.clone(), (first..first + u64::from(args.runs)).map(run).collect::<Vec<_>>()));
     }
     // A mistake is reported before the first run. Only now, because `resolve` needs a process with a single thread.
     let (mut defaults, mut levels) = (Vec::new(), Vec::new());
     // With --swarm, runs can have different workloads, and the last one is recorded.
     for (system, last) in tests.iter().filter_map(|(system, runs)| Some((system, runs.last()?))) {
-        let file = prepare_test(last)?.test_file();
+        let file = Test::from(last.clone()).prepare()?.test_file();
         levels.push((system.clone(), file.level()));
         defaults.push((system.clone(), file.nemesis_list));
     }
@@ -161,7 +161,7 @@ fn prepare(args: &CompareArgs) -> Result<Prepared, HarnessError> {
     if !choose_faults(&args.options) {
         let common = CommonFaults::of(&defaults);
         for run in tests.iter_mut().flat_map(|(_, runs)| runs) {
-            run.nemesis = Some(common.nemesis.clone());
+            run.faults = Faults::List(common.nemesis.clone());
         }
         notes = common.notes();
         options.extend(["--nemesis".to_owned(), common.nemesis]);
@@ -183,9 +183,9 @@ fn common_workload(systems: &[String]) -> Result<Option<&'static str>, HarnessEr
 /// are any, and `Exit::Harness` if there was an error.
 fn measure_system(
     system: &str,
-    runs: Vec<TestArgs>,
+    runs: Vec<TestSpec>,
     stop: &AtomicBool,
-    run: impl Fn(TestArgs) -> Result<RunResult, HarnessError>,
+    run: impl Fn(TestSpec) -> Result<RunResult, HarnessError>,
 ) -> (Option<SystemMeasurement>, Exit) {
     let (mut measured, mut worst, mut exit) = (None, Verdict::Valid, Exit::Valid);
     let fail = |error: &HarnessError| {
@@ -379,19 +379,19 @@ mod tests {
     #[test]
     fn an_error_ends_only_its_own_run_and_complete_runs_are_measured() {
         let store = tempfile::tempdir().unwrap();
-        let words = ["tribunal", "test", "raft", "--on", "sim", "--time-limit", "3s", "--store"];
-        let words = words.into_iter().chain(store.path().to_str());
-        let Command::Test(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
+        let spec = crate::cli::spec_of_words(&["raft", "--on", "sim", "--time-limit", "3s"]);
         let runs = |seeds: &[u64]| {
-            let run = |seed: &u64| TestArgs { seed: Some(*seed), ..(*args).clone() };
+            let run =
+                |seed: &u64| TestSpec { seed: Some(*seed), store: store.path().to_owned(), ..spec.clone() };
             seeds.iter().map(run).collect::<Vec<_>>()
         };
-        let run = |args: TestArgs| -> Result<RunResult, HarnessError> {
+        let run = |args: TestSpec| -> Result<RunResult, HarnessError> {
             let (seed, failure) = (args.seed, HarnessError::new("stop the cluster", "a mount is busy"));
             if seed == Some(1) {
                 return Err(failure);
             }
-            let mut result = prepare_test(&args)?.unlinked().run(&mut Silent, &AtomicBool::new(false))?;
+            let mut result =
+                Test::from(args).prepare()?.unlinked().run(&mut Silent, &AtomicBool::new(false))?;
             result.failure = Some(failure).filter(|_| seed != Some(4));
             if seed == Some(2) {
                 // The last event is the end of the run.
@@ -435,8 +435,11 @@ mod tests {
             let words = compare.iter().chain(words);
             let Command::Compare(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
             let Prepared { options, tests, notes, .. } = prepare(&args).unwrap();
-            let mut lists: Vec<_> =
-                tests.into_iter().flat_map(|(_, runs)| runs).map(|run| run.nemesis.unwrap()).collect();
+            let mut lists: Vec<_> = tests
+                .into_iter()
+                .flat_map(|(_, runs)| runs)
+                .map(|run| run.faults.list().unwrap().to_owned())
+                .collect();
             lists.dedup();
             assert!(lists.len() == 1 && options.contains(&lists[0]), "{options:?}: {lists:?}");
             (lists.remove(0), notes)

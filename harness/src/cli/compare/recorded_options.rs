@@ -49,7 +49,7 @@ pub fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<Str
         ..args
     };
     // Without `test` and the system.
-    Some(passwords::hide(&command::words(&args.outline(), None)[2..]))
+    Some(passwords::hide(&command::words(&args.outline())[2..]))
 }
 
 #[cfg(test)]

@@ -3,10 +3,9 @@
 
 use super::trust;
 use crate::check::analyze;
-use crate::cli::args::TestArgs;
-use crate::cli::args::target_options::without_ignored_options;
-use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::operations;
+use crate::cli::args::{STATIC_BINARY_VARIABLE, TestArgs};
+use crate::spec::passwords::SSH_PASSWORD_VARIABLE;
+use crate::spec::{Secret, Target, TestSpec};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
@@ -14,8 +13,8 @@ use crate::store::seal;
 use cluster::HarnessError;
 use history::History;
 use serde_json::Value;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 use tempfile::TempDir;
 
 /// A recorded run that was opened to be repeated.
@@ -24,8 +23,8 @@ pub struct RecordedRun {
     pub run_directory: RunDirectory,
     /// The configuration of the run.
     pub test: TestFile,
-    /// The arguments that repeat the run. Files that it was given are replaced by the copies in its directory.
-    pub args: TestArgs,
+    /// The test that repeats the run. Its files are the copies in the run's directory, and are not read yet.
+    pub spec: TestSpec,
     /// The digest of the run's history, which shows whether a repeated run is equal; `None` if the history was not checked.
     pub digest: Option<String>,
     /// Removes the unpacked files at the end.
@@ -46,7 +45,7 @@ impl RecordedRun {
         let run = RecordedRun::read(path, unpacked)?;
         if !portable.map_or_else(|| run.is_own(), |portable| is_in_own_run(path, &portable)) {
             let doing = format!("repeat {}", path.display());
-            trust::confirm(&doing, std::slice::from_ref(&run.args), &run.run_directory.path, trusted)?;
+            trust::confirm(&doing, std::slice::from_ref(&run.spec), &run.run_directory.path, trusted)?;
         }
         Ok(run)
     }
@@ -69,38 +68,41 @@ impl RecordedRun {
         let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
         let run = source.run.clone().ok_or_else(|| failed("it is not a run of `tribunal test`"))?;
         let test = run.read_test_file()?.ok_or_else(|| failed("there is no test.json beside its history"))?;
-        let args = TestArgs::parse(&test.reproduce).map_err(|why| match test.reproduce.is_empty() {
+        let spec = test.spec().map_or_else(|| TestArgs::outline_of(&test.reproduce), Ok).map_err(|why| match test.reproduce.is_empty() {
             true => failed("its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"),
             false => failed(&format!("its test.json has unusable arguments: {why}")),
         })?;
-        let args = with_copied_files(without_ignored_options(args).0, &run.path);
+        let spec = on_this_machine(spec, &run.path);
         let verdict = fs::read(run.path.join("verdict.json")).ok();
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
-        Ok(RecordedRun { run_directory: run, test, args, digest, unpacked })
+        Ok(RecordedRun { run_directory: run, test, spec, digest, unpacked })
     }
 }
 
 /// Returns whether the portable file at `path` is still in the directory of the user's own run from which it was made.
 fn is_in_own_run(path: &Path, portable: &Portable) -> bool {
     let beside = RecordedRun::read(&path.with_file_name("."), None).ok().filter(RecordedRun::is_own);
-    let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.args.system).ok());
+    let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.spec.system).ok());
     packed.is_some_and(|packed| packed.runs_the_same_as(portable))
 }
 
-/// Replaces paths of files that the run has copies of.
-fn with_copied_files(args: TestArgs, run: &Path) -> TestArgs {
-    let copy = |original: Option<PathBuf>, name: &str| {
-        original.map(|original| Some(run.join(name)).filter(|copy| copy.exists()).unwrap_or(original))
-    };
+/// Replaces the paths of files that the run has copies of, and takes what it leaves open from the environment.
+fn on_this_machine(mut spec: TestSpec, run: &Path) -> TestSpec {
+    for (file, name) in spec.files().into_iter().filter(|(_, name)| run.join(name).exists()) {
+        *file = run.join(name);
+    }
     // The definition's programs are beside the original.
     let definition = run.join(DEFINITION_FILE);
-    let moved = portable::is_path(&args.system) && !Path::new(&args.system).exists() && definition.exists();
-    TestArgs {
-        system: if moved { definition.display().to_string() } else { args.system },
-        plan: copy(args.plan, "plan.json"),
-        operations: copy(args.operations, operations::FILE),
-        nemesis_file: copy(args.nemesis_file, NEMESIS_FILE),
-        ..args
+    if portable::is_path(&spec.system) && !Path::new(&spec.system).exists() && definition.exists() {
+        spec.system = definition.display().to_string();
     }
+    let program = env::var_os(STATIC_BINARY_VARIABLE).map(PathBuf::from);
+    if let Target::Ssh(hosts) = &mut spec.on {
+        hosts.password = hosts.password.take().or(env::var(SSH_PASSWORD_VARIABLE).ok().map(Secret::new));
+        hosts.program = hosts.program.take().or(program);
+    } else if let Some(engine) = spec.on.engine() {
+        engine.program = engine.program.take().or(program);
+    }
+    spec
 }

@@ -1,41 +1,37 @@
 //! Decides whether the programs that a recorded run or sweep names may be started.
 
-use crate::cli::args::{STATIC_BINARY_VARIABLE, Target, TestArgs};
+use crate::cli::args::STATIC_BINARY_VARIABLE;
 use crate::cli::terminal;
-use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::{command, operations, passwords};
+use crate::spec::{Target, TestSpec, VmOptions, command, passwords};
 use crate::store::portable::{self, is_path};
 use cluster::HarnessError;
 use std::env;
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stderr, stdin};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use systems::Definition;
 
 /// Returns an argument that chooses programs, images, hosts, or files outside the directory `run`; `None` if the test only uses
 /// what is part of Tribunal.
-pub fn external_argument(args: &TestArgs, run: &Path) -> Option<String> {
-    let TestArgs { system, set, client_option, on, kernel, engine, plan, nemesis_file, .. } = args;
-    let is_outside = |file: &Option<PathBuf>, name: &str| {
-        file.as_ref().is_some_and(|file| *file != run.join(name) || file.is_symlink())
-    };
+fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
+    let mut spec = spec.clone();
+    let engine = spec.on.engine().cloned().unwrap_or_default();
     // The environment belongs to this machine.
-    let static_binary = engine.static_binary.as_ref().map(|file| file.as_os_str().to_owned());
-    let chooses_binary = static_binary.is_some() && static_binary != env::var_os(STATIC_BINARY_VARIABLE);
+    let chooses_binary =
+        engine.program.is_some_and(|file| Some(file.into()) != env::var_os(STATIC_BINARY_VARIABLE));
     let arguments = [
-        (!set.is_empty(), "--set"),
-        (!client_option.is_empty(), "--client-option"),
-        (kernel.is_some(), "--kernel"),
-        (matches!(on, Target::Docker | Target::Ssh), "containers or hosts"),
-        (engine.docker_command != "docker", "--docker-command"),
+        (!spec.set.is_empty(), "--set"),
+        (!spec.client_option.is_empty(), "--client-option"),
+        (matches!(spec.on, Target::Vm(VmOptions { kernel: Some(_), .. })), "--kernel"),
+        (matches!(spec.on, Target::Docker(_) | Target::Ssh(_)), "containers or hosts"),
+        (engine.command != "docker", "--docker-command"),
         (chooses_binary, "--static-binary"),
         (engine.image.is_some(), "--image"),
-        (is_outside(plan, "plan.json"), "--plan"),
-        (is_outside(&args.operations, operations::FILE), "--operations"),
-        (is_outside(nemesis_file, NEMESIS_FILE), "--nemesis-file"),
     ];
     let used = arguments.into_iter().find(|(is_used, _)| *is_used).map(|(_, name)| name.to_owned());
-    used.or_else(|| is_path(system).then(|| format!("the definition {system}")))
+    let outside = spec.files().into_iter().find(|(file, name)| **file != run.join(name) || file.is_symlink());
+    let outside = outside.map(|(file, _)| format!("the file {}", file.display()));
+    used.or(outside).or_else(|| is_path(&spec.system).then(|| format!("the definition {}", spec.system)))
 }
 
 /// Gets the user's consent to tests that were read from the directory `from` and not recorded there, if they have an
@@ -43,7 +39,7 @@ pub fn external_argument(args: &TestArgs, run: &Path) -> Option<String> {
 ///
 /// # Errors
 /// If the consent is needed and not given.
-pub fn confirm(doing: &str, tests: &[TestArgs], from: &Path, trusted: bool) -> Result<(), HarnessError> {
+pub fn confirm(doing: &str, tests: &[TestSpec], from: &Path, trusted: bool) -> Result<(), HarnessError> {
     let Some(argument) = tests.iter().find_map(|args| external_argument(args, from)) else { return Ok(()) };
     if trusted {
         return Ok(());
@@ -67,8 +63,8 @@ pub fn confirm(doing: &str, tests: &[TestArgs], from: &Path, trusted: bool) -> R
 }
 
 /// Returns the command of a test and the text of its definition and of the scripts that came with it, as indented lines.
-fn describe(args: &TestArgs) -> String {
-    let command = command::quote_for_shell(&passwords::hide(&command::words(&args.outline(), None)));
+fn describe(args: &TestSpec) -> String {
+    let command = command::quote_for_shell(&passwords::hide(&command::words(args)));
     let mut text = format!("    tribunal {command}\n");
     // Another file of this machine must not be printed, and could not be run.
     let file = Some(Path::new(&args.system)).filter(|file| is_path(&args.system) && file.is_file());

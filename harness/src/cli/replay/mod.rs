@@ -3,14 +3,14 @@
 mod repeated_runs;
 mod until;
 
-use super::args::{ReplayArgs, Target};
+use super::args::ReplayArgs;
 use super::exit::Exit;
 use super::recorded::run::RecordedRun;
 use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
 use crate::run::{PreparedTest, Silent, Test, extension};
 use crate::spec::faults::PLAN_FILE;
-use crate::spec::{Branch, Faults, Operations, TestSpec};
+use crate::spec::{Branch, Faults, Operations, Target, TestSpec};
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::Time;
@@ -37,26 +37,26 @@ pub fn replay(args: &ReplayArgs, trusted: bool) -> Exit {
 }
 
 fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<RecordedRun, HarnessError> {
-    if args.inexact && run.args.on != Target::Vm {
+    if args.inexact && !run.spec.on.is_vm() {
         return Err(HarnessError::new("use --inexact", "it applies only to runs with --on vm"));
     }
-    if args.shell && run.args.on != Target::Vm {
+    if args.shell && !run.spec.on.is_vm() {
         return Err(HarnessError::new("use --shell", "it applies only to runs with --on vm"));
     }
-    if args.branches.is_some() && !run.args.on.is_deterministic() {
+    if args.branches.is_some() && !run.spec.on.is_deterministic() {
         return Err(HarnessError::new("use --branches", "it applies only to runs with --on sim or --on vm"));
     }
     if args.until.is_some() && !args.shell && args.branches.is_none() {
         return Err(HarnessError::new("use --until", "it requires --shell or --branches"));
     }
-    if args.until.is_some() && !run.args.branch.is_empty() && run.args.on == Target::Vm {
+    if args.until.is_some() && !run.spec.branch.is_empty() && run.spec.on.is_vm() {
         let why = "this run is a branch already";
         return Err(
             HarnessError::new("use --until", why).advise("Use it for the run from which it branched.")
         );
     }
-    if args.times > 1 && run.args.on.is_deterministic() {
-        let why = format!("a run on {} is the same every time", run.args.on.name());
+    if args.times > 1 && run.spec.on.is_deterministic() {
+        let why = format!("a run on {} is the same every time", run.spec.on.name());
         return Err(HarnessError::new("use --times", why).advise("Use `tribunal test` with other seeds."));
     }
     Ok(run)
@@ -81,7 +81,7 @@ fn look_inside(args: &ReplayArgs, run: &RecordedRun, until: Time) -> Result<Exit
 fn once(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
     let repeated = repeated(args, run)?;
     let result = super::test::run(prepared(args, run, &repeated)?, None, false)?;
-    let (digest, exact) = (result.analysis.digest.clone(), run.args.on.is_deterministic());
+    let (digest, exact) = (result.analysis.digest.clone(), run.spec.on.is_deterministic());
     let exit = super::test::publish(result, false);
     match &run.digest {
         Some(recorded) if exact && *recorded == digest => {
@@ -128,8 +128,8 @@ fn share_of_anomalies(verdicts: &[Verdict]) -> Option<String> {
 /// Returns why a repeated run may differ, as far as it is known.
 fn reason(run: &RecordedRun) -> String {
     let (recorded, own) = (&run.test.version, env!("CARGO_PKG_VERSION"));
-    match run.args.on {
-        Target::Vm => "; this is expected with --inexact, and if a run was interrupted".to_owned(),
+    match run.spec.on {
+        Target::Vm(_) => "; this is expected with --inexact, and if a run was interrupted".to_owned(),
         _ if recorded == own => "; if neither run was interrupted, please report this bug".to_owned(),
         _ => format!(": version {recorded} recorded it, this is {own}"),
     }
@@ -145,7 +145,7 @@ fn explore(args: &ReplayArgs, run: &RecordedRun, at: Time, count: u32) -> Result
     let (repeated, stop) = (repeated(args, run)?, signals::stop_flag()?);
     let name = |number: u32| format!("branch {number}");
     let branches = RepeatedRuns::of(count, false, &stop, name, |number| {
-        let branch = [&run.args.branch[..], &[Branch { at, seed: u64::from(number) }]].concat();
+        let branch = [&run.spec.branch[..], &[Branch { at, seed: u64::from(number) }]].concat();
         prepared(args, run, &TestSpec { branch, ..repeated.clone() })?.unlinked().run(&mut Silent, &stop)
     });
     terminal::print(&summary(&branches));
@@ -173,7 +173,7 @@ fn prepared(args: &ReplayArgs, run: &RecordedRun, repeated: &TestSpec) -> Result
 
 /// Returns the test that repeats a run.
 fn repeated(args: &ReplayArgs, run: &RecordedRun) -> Result<TestSpec, HarnessError> {
-    let spec = run.args.spec()?;
+    let spec = run.spec.clone().with_files_read()?;
     let spec = TestSpec { on: spec.on.clone().resolve()?.0, store: args.store.clone(), ..spec };
     // In the simulator and in virtual machines the seed repeats everything. On real clusters the generator would react to their timing.
     if spec.on.is_deterministic() || spec.operations.is_some() {

@@ -53,7 +53,7 @@ impl StopEvent {
     fn find(self, run: &RecordedRun, history: &History) -> Result<Vec<(Time, String)>, HarnessError> {
         Ok(match self {
             StopEvent::Anomaly => {
-                let (time, memory) = (run.args.time_budget, analyze::DEFAULT_MEMORY_LIMIT);
+                let (time, memory) = (run.spec.time_budget, analyze::DEFAULT_MEMORY_LIMIT);
                 let analysis = analyze::analyze_history(history, &CheckSpec::of(&run.test), time, memory)?;
                 let anomalies = analysis.reports.iter().flat_map(|report| &report.anomalies);
                 let begun = anomalies.filter_map(|anomaly| {

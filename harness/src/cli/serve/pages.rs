@@ -107,7 +107,8 @@ pub fn comparison(runs: &[ListedRun], args: &ServeArgs) -> String {
         .map(|side| runs.get(side).and_then(|run| serde_json::to_value(&run.test).ok()).unwrap_or_default());
     let names: BTreeSet<&String> = fields.iter().filter_map(Value::as_object).flat_map(Map::keys).collect();
     let text = |value: &Value| if value.is_null() { String::new() } else { value.to_string() };
-    let names = names.into_iter().filter(|name| !["argv", "again", "started"].contains(&name.as_str()));
+    let names =
+        names.into_iter().filter(|name| !["argv", "again", "spec", "started"].contains(&name.as_str()));
     let settings = names.map(|name| (name, text(&fields[0][name]), text(&fields[1][name])));
     let settings: Vec<_> = settings.filter(|(_, left, right)| left != right).collect();
     let runs: Vec<_> = runs.iter().map(|run| row(run, args)).collect();

@@ -1,6 +1,6 @@
 //! How many seeds it took until each known bug was found.
 
-use super::results::{TestLine, bug_and_others, combination};
+use super::results::{TestLine, bug_and_others, combination, seed};
 use crate::spec::command::quote_for_shell;
 use protocols::Bug;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub fn table(results: &[TestLine]) -> String {
 /// Returns the searches by the place of the bug in the catalogue, its name, and the other options of the test.
 fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
     let mut lines: Vec<(u64, &TestLine)> =
-        results.iter().filter_map(|line| Some((seed(line)?, line))).collect();
+        results.iter().filter_map(|line| Some((seed(&line.test)?, line))).collect();
     lines.sort_by_key(|(seed, _)| *seed);
     let mut searches: BTreeMap<_, Search> = BTreeMap::new();
     for (_, line) in lines {
@@ -53,10 +53,6 @@ fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
         searches.entry((place, bug, options)).or_default().add(line);
     }
     searches
-}
-
-fn seed(line: &TestLine) -> Option<u64> {
-    line.test.last()?.parse().ok()
 }
 
 /// Returns the bug that is enabled in a test, and the system with the options that are no default of sweeps.

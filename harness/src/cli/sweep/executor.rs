@@ -3,16 +3,15 @@
 //! A simulated test runs in this process and without files first, which takes a fraction of the time. Other tests, and those
 //! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
 
-use crate::cli::args::{Target, TestArgs};
 use crate::cli::terminal::{self, signals};
 use crate::run::{Simulated, Test, program};
-use crate::spec::passwords;
+use crate::spec::{TestSpec, command, passwords};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -31,14 +30,15 @@ pub struct Ended {
     pub run: Option<PathBuf>,
 }
 
-/// Runs the test with these arguments in its own `store`, which is deleted if the verdict is valid.
+/// Runs a test whose files are not read yet. Its store is its own, and is deleted if the verdict is valid.
 ///
 /// # Errors
-/// If the arguments are refused, or no process can be started.
-pub fn execute(words: &[String], store: &Path, stop: &AtomicBool) -> Result<Ended, HarnessError> {
+/// If its options are refused, or no process can be started.
+pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
+    let store = &spec.store;
     // An earlier attempt may have been killed.
     let _ = fs::remove_dir_all(store);
-    let (simulated, is_stopped) = (simulate(words, store), stop.load(Ordering::Relaxed));
+    let (simulated, is_stopped) = (simulate(spec), stop.load(Ordering::Relaxed));
     let valid = Ended { verdict: Some(Verdict::Valid), ..Ended::default() };
     match simulated {
         // No process repeats the test after Ctrl-C, so what it has recorded is kept.
@@ -47,7 +47,7 @@ pub fn execute(words: &[String], store: &Path, stop: &AtomicBool) -> Result<Ende
         _ if is_stopped => return Ok(Ended::default()),
         _ => {}
     }
-    let ended = in_child(words, store, stop)?;
+    let ended = in_child(spec, stop)?;
     if ended.verdict != valid.verdict {
         return Ok(ended);
     }
@@ -57,9 +57,8 @@ pub fn execute(words: &[String], store: &Path, stop: &AtomicBool) -> Result<Ende
 
 /// Runs a test in this process, if it is a simulated one. Returns `None` for others, and after an error or a panic: a process
 /// that repeats the test finds out why.
-fn simulate(words: &[String], store: &Path) -> Option<(Test, Simulated)> {
-    let args = TestArgs::parse(words).ok().filter(|args| args.on == Target::Sim)?;
-    let test = Test::from(args.spec().ok()?).with(|spec| store.clone_into(&mut spec.store));
+fn simulate(spec: &TestSpec) -> Option<(Test, Simulated)> {
+    let test = Test::from(spec.on.is_sim().then(|| spec.clone().with_files_read())?.ok()?);
     let stop = signals::stop_flag().ok()?;
     let result = catch_unwind(AssertUnwindSafe(|| test.simulate(&stop))).ok()?.ok()?;
     Some((test, result))
@@ -76,16 +75,17 @@ fn keep(test: &Test, simulated: &Simulated) -> Result<Ended, HarnessError> {
 }
 
 /// Runs a test in another process, and ends it early when `stop` becomes true.
-fn in_child(words: &[String], store: &Path, stop: &AtomicBool) -> Result<Ended, HarnessError> {
+fn in_child(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
     let mut command = Command::new(program::find()?);
-    command.args(words).arg("--store").arg(store).arg("--json");
+    let (store, spec) = (&spec.store, TestSpec { store: crate::spec::STORE.into(), ..spec.clone() });
+    command.arg(program::EXECUTE).arg(store).arg(spec.to_json_with_passwords()?);
     // Groups of anomalies become annotations, not runs.
     command.env_remove("GITHUB_ACTIONS");
     let output = signals::run_until_stopped(&mut command, stop);
     let output = output.map_err(|error| HarnessError::new("start another process of Tribunal", error))?;
     let mut ended = read(output.status, &output.stdout, &output.stderr);
     if output.status.code() == Some(USAGE) {
-        let doing = format!("run `tribunal {}`", passwords::hide(words).join(" "));
+        let doing = format!("run `tribunal {}`", passwords::hide(&command::words(&spec)).join(" "));
         return Err(HarnessError::new(doing, ended.error.unwrap_or_default()));
     }
     ended.run = ended.run.or_else(|| Some(crate::store::runs::all(store).ok()?.pop()?.run_directory.path));

@@ -17,7 +17,7 @@ use crate::cli::terminal;
 use crate::cli::terminal::github;
 use crate::cli::terminal::progress;
 use crate::cli::terminal::signals;
-use crate::spec::passwords;
+use crate::spec::{TestSpec, passwords};
 use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
 use cluster::HarnessError;
@@ -148,7 +148,12 @@ fn confirm(sweep: &Path, trusted: bool) -> Result<(), HarnessError> {
         return Ok(());
     }
     let doing = format!("continue the sweep in {}", sweep.display());
-    trust::confirm(&doing, &plan.combinations()?, sweep, trusted)
+    trust::confirm(
+        &doing,
+        &Vec::from_iter(plan.combinations(passwords::replace)?.into_values()),
+        sweep,
+        trusted,
+    )
 }
 
 /// A sweep whose tests may have run in part.
@@ -157,15 +162,15 @@ struct Sweep {
     file: ResultsFile,
     /// The tests without a verdict, with their numbers.
     left: VecDeque<(usize, Vec<String>)>,
-    /// Whether tests do not affect each other, because each has a simulator or a virtual machine of its own.
-    isolated: bool,
+    /// The test of each combination.
+    specs: BTreeMap<Vec<String>, TestSpec>,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
 }
 
 fn prepare(args: &SweepArgs) -> Result<Sweep, HarnessError> {
     let plan = args.resume.as_ref().map_or_else(|| SweepPlan::of(args), |directory| read_plan(directory))?;
-    let tests = plan.tests()?;
+    let (tests, specs) = (plan.tests()?, plan.combinations(<[String]>::to_vec)?);
     let directory = match &args.resume {
         Some(directory) => directory.clone(),
         None => {
@@ -177,15 +182,9 @@ fn prepare(args: &SweepArgs) -> Result<Sweep, HarnessError> {
     let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
     let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
     let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
-    let isolated = tests.iter().all(|test| is_on(test, "sim") || is_on(test, "vm"));
     let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
     let left = tests.into_iter().enumerate().filter(is_left).collect();
-    Ok(Sweep { directory, file, left, isolated, max_anomalies })
-}
-
-/// Returns whether a test has the option `--on` with this target.
-fn is_on(test: &[String], target: &str) -> bool {
-    test.contains(&format!("--on={target}")) || test.windows(2).any(|pair| pair == ["--on", target])
+    Ok(Sweep { directory, file, left, specs, max_anomalies })
 }
 
 /// Creates the directory of a sweep that began at this time.
@@ -244,7 +243,9 @@ impl Sweep {
         let (total, begun) = (self.left.len(), Instant::now());
         terminal::print(&format!("{total} tests, results in {}\n", self.directory.display()));
         let processors = thread::available_parallelism().map_or(1, usize::from);
-        let threads = args.jobs.map_or(if self.isolated { processors } else { 1 }, usize::from);
+        // Tests in a simulator or a virtual machine of their own do not affect each other.
+        let is_isolated = self.specs.values().all(|spec| spec.on.is_deterministic());
+        let threads = args.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
         let mut shared = Shared {
             left: self.left.clone(),
             done: 0,
@@ -345,7 +346,9 @@ impl Sweep {
     fn test(&self, number: usize, test: &[String], stop: &AtomicBool) -> Result<TestLine, HarnessError> {
         let (store, begun) =
             (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
-        let Ended { verdict, reason, error, run } = executor::execute(test, &store, stop)?;
+        let spec =
+            TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone() };
+        let Ended { verdict, reason, error, run } = executor::execute(&spec, stop)?;
         // Advice follows on other lines.
         let error = error.and_then(|error| error.lines().next().map(str::to_owned));
         Ok(TestLine {
@@ -361,7 +364,9 @@ impl Sweep {
     /// and the number of groups that were not shrunk to the end.
     fn shrink(&self, results: &[TestLine], stop: &AtomicBool) -> (BTreeMap<String, String>, usize) {
         let (mut smallest, mut not_shrunk) = (BTreeMap::new(), 0);
-        for (name, line) in simulated_anomalies(results).into_iter().take(MAX_SHRUNK) {
+        let simulated = self.specs.iter().filter(|(_, spec)| spec.on.is_sim());
+        let simulated: BTreeSet<_> = simulated.map(|(words, _)| passwords::hide(words)).collect();
+        for (name, line) in first_anomalies(results, &simulated).into_iter().take(MAX_SHRUNK) {
             if !stop.load(Ordering::Relaxed) {
                 progress::show(&format!("shrinking {name}"));
                 if let Some(found) = line.run.as_ref().and_then(|run| self.shrink_run(run)) {
@@ -383,11 +388,14 @@ impl Sweep {
     }
 }
 
-/// Returns the name of each group of anomalies with its first simulated test. Groups without one are left out.
-fn simulated_anomalies(results: &[TestLine]) -> Vec<(String, &TestLine)> {
+/// Returns the name of each group of anomalies with its first test among these combinations. Groups without one are left out.
+fn first_anomalies<'r>(
+    results: &'r [TestLine],
+    among: &BTreeSet<Vec<String>>,
+) -> Vec<(String, &'r TestLine)> {
     let groups = results::groups(results).into_iter().filter(|(name, _)| name.starts_with("invalid"));
     let first = groups.filter_map(|(name, lines)| {
-        let simulated = lines.into_iter().find(|line| is_on(&line.test, "sim"))?;
+        let simulated = lines.into_iter().find(|line| among.contains(results::combination(&line.test)))?;
         Some((name, simulated))
     });
     first.collect()
@@ -450,10 +458,11 @@ mod tests {
             seconds: 0.1,
         };
         let results = [line("local"), line("sim")];
+        let simulated = BTreeSet::from([results::combination(&results[1].test).to_vec()]);
         let shrunk: Vec<&TestLine> =
-            simulated_anomalies(&results).into_iter().map(|(_, line)| line).collect();
+            first_anomalies(&results, &simulated).into_iter().map(|(_, line)| line).collect();
         assert_eq!(shrunk, [&results[1]]);
-        assert!(simulated_anomalies(&results[..1]).is_empty());
+        assert!(first_anomalies(&results[..1], &simulated).is_empty());
     }
 
     #[test]

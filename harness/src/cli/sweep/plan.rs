@@ -2,12 +2,13 @@
 
 use crate::cli::args::typed;
 use crate::cli::args::{SweepArgs, TestArgs};
-use crate::spec::passwords;
+use crate::spec::{TestSpec, passwords};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::env;
 use std::fs;
 use std::ops::RangeInclusive;
@@ -101,13 +102,18 @@ impl SweepPlan {
         plan
     }
 
-    /// Returns the arguments of each combination, without a seed and without the real passwords.
+    /// Returns the test of each combination by its arguments, without a seed. `prepare` can replace passwords in them.
     ///
     /// # Errors
     /// If `tribunal test` refuses an option.
-    pub fn combinations(&self) -> Result<Vec<TestArgs>, HarnessError> {
+    pub fn combinations(
+        &self,
+        prepare: fn(&[String]) -> Vec<String>,
+    ) -> Result<BTreeMap<Vec<String>, TestSpec>, HarnessError> {
         let failed = |why: String| HarnessError::new("use the options of the tests", why);
-        let parse = |test: Vec<String>| TestArgs::parse(passwords::replace(&test)).map_err(failed);
+        let parse = |test: Vec<String>| {
+            TestArgs::outline_of(&prepare(&test)).map(|spec| (test, spec)).map_err(failed)
+        };
         self.suite.tests.iter().flat_map(Combination::tests).map(parse).collect()
     }
 
@@ -218,22 +224,18 @@ impl Combination {
         tests
     }
 
-    /// Checks the options of its tests, so that a mistake is reported before the sweep begins.
+    /// Refuses the options that the sweep sets itself.
     fn check_options(&self) -> Result<(), HarnessError> {
         for (flag, advice) in [
             ("--seed", "Choose the seeds with --seeds, or in the suite."),
             ("--store", "Use the option --store of `tribunal sweep`."),
-            ("--json", "Use the option --json of `tribunal sweep`."),
         ] {
             if self.options.iter().any(|option| option.split('=').next() == Some(flag)) {
                 let why = "the sweep sets it for each of them";
                 return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
             }
         }
-        let Some(test) = self.tests().into_iter().next() else { return Ok(()) };
-        TestArgs::parse(test)
-            .map(drop)
-            .map_err(|error| HarnessError::new("use the options of the tests", error))
+        Ok(())
     }
 }
 

@@ -162,6 +162,11 @@ pub fn combination(test: &[String]) -> &[String] {
     &test[..test.len().saturating_sub(2)]
 }
 
+/// Returns the seed of a test.
+pub fn seed(test: &[String]) -> Option<u64> {
+    test.last()?.parse().ok()
+}
+
 /// Returns the bug that is enabled in a test, and its other arguments.
 pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
     let (mut bug, mut others) = (None, Vec::new());
