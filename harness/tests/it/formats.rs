@@ -326,7 +326,10 @@ fn a_run_writes_its_test_file_as_documented() {
     let output =
         tribunal(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1", "--store", place]);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    let test = read(&store.path().join("latest/test.json"));
+    let mut test = read(&store.path().join("latest/test.json"));
+    let file: tribunal::TestFile = serde_json::from_value(test.clone()).unwrap();
+    assert_eq!(file.spec().map(|spec| spec.seed), Some(Some(1)));
+    test.as_object_mut().unwrap().remove("spec");
     assert_eq!(field_paths(&test), field_paths(&documented("test")));
     assert_eq!((&test["system"], &test["target"]), (&"raft".into(), &"sim".into()));
     assert_eq!((&test["seed"], &test["time_limit_ms"]), (&1.into(), &1_000.into()));

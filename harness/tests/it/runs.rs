@@ -163,7 +163,7 @@ fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
         (&in_image, "--image"),
         (&["kv.TOML"], "the definition kv.TOML"),
         (&["notes"], "the definition notes"),
-        (&["raft", "--on", "sim", "--plan", "/etc/hostname"], "--plan"),
+        (&["raft", "--on", "sim", "--plan", "/etc/hostname"], "the file /etc/hostname"),
         (&["../other/kv.toml"], "the definition ../other/kv.toml"),
         (&["/tmp/kv.toml"], "the definition /tmp/kv.toml"),
     ] {

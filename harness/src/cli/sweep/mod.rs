@@ -150,7 +150,7 @@ fn confirm(sweep: &Path, trusted: bool) -> Result<(), HarnessError> {
     let doing = format!("continue the sweep in {}", sweep.display());
     trust::confirm(
         &doing,
-        &Vec::from_iter(plan.combinations(passwords::replace)?.into_values()),
+        &plan.combinations(passwords::replace).into_values().collect::<Result<Vec<_>, _>>()?,
         sweep,
         trusted,
     )
@@ -163,14 +163,14 @@ struct Sweep {
     /// The tests without a verdict, with their numbers.
     left: VecDeque<(usize, Vec<String>)>,
     /// The test of each combination.
-    specs: BTreeMap<Vec<String>, TestSpec>,
+    specs: plan::Specs,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
 }
 
 fn prepare(args: &SweepArgs) -> Result<Sweep, HarnessError> {
     let plan = args.resume.as_ref().map_or_else(|| SweepPlan::of(args), |directory| read_plan(directory))?;
-    let (tests, specs) = (plan.tests()?, plan.combinations(<[String]>::to_vec)?);
+    let (tests, specs) = (plan.tests()?, plan.combinations(<[String]>::to_vec));
     let directory = match &args.resume {
         Some(directory) => directory.clone(),
         None => {
@@ -244,7 +244,7 @@ impl Sweep {
         terminal::print(&format!("{total} tests, results in {}\n", self.directory.display()));
         let processors = thread::available_parallelism().map_or(1, usize::from);
         // Tests in a simulator or a virtual machine of their own do not affect each other.
-        let is_isolated = self.specs.values().all(|spec| spec.on.is_deterministic());
+        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.is_deterministic());
         let threads = args.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
         let mut shared = Shared {
             left: self.left.clone(),
@@ -347,7 +347,7 @@ impl Sweep {
         let (store, begun) =
             (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
         let spec =
-            TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone() };
+            TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone()? };
         let Ended { verdict, reason, error, run } = executor::execute(&spec, stop)?;
         // Advice follows on other lines.
         let error = error.and_then(|error| error.lines().next().map(str::to_owned));
@@ -364,7 +364,8 @@ impl Sweep {
     /// and the number of groups that were not shrunk to the end.
     fn shrink(&self, results: &[TestLine], stop: &AtomicBool) -> (BTreeMap<String, String>, usize) {
         let (mut smallest, mut not_shrunk) = (BTreeMap::new(), 0);
-        let simulated = self.specs.iter().filter(|(_, spec)| spec.on.is_sim());
+        let simulated =
+            self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(|spec| spec.on.is_sim()));
         let simulated: BTreeSet<_> = simulated.map(|(words, _)| passwords::hide(words)).collect();
         for (name, line) in first_anomalies(results, &simulated).into_iter().take(MAX_SHRUNK) {
             if !stop.load(Ordering::Relaxed) {

@@ -60,6 +60,13 @@ pub struct Combination {
 /// The value of `--bug` that stands for every known bug.
 const ALL_BUGS: &str = "all";
 
+/// The tests of combinations by their arguments.
+pub type Specs = BTreeMap<Vec<String>, Result<TestSpec, HarnessError>>;
+
+fn refused(why: String) -> HarnessError {
+    HarnessError::new("use the options of the tests", why)
+}
+
 fn default_seeds() -> String {
     "100".to_owned()
 }
@@ -102,18 +109,11 @@ impl SweepPlan {
         plan
     }
 
-    /// Returns the test of each combination by its arguments, without a seed. `prepare` can replace passwords in them.
-    ///
-    /// # Errors
-    /// If `tribunal test` refuses an option.
-    pub fn combinations(
-        &self,
-        prepare: fn(&[String]) -> Vec<String>,
-    ) -> Result<BTreeMap<Vec<String>, TestSpec>, HarnessError> {
-        let failed = |why: String| HarnessError::new("use the options of the tests", why);
-        let parse = |test: Vec<String>| {
-            TestArgs::outline_of(&prepare(&test)).map(|spec| (test, spec)).map_err(failed)
-        };
+    /// Returns the test of each combination by its arguments, without a seed, or why they are refused. `prepare` can replace
+    /// passwords in them.
+    pub fn combinations(&self, prepare: fn(&[String]) -> Vec<String>) -> Specs {
+        let parse =
+            |test: Vec<String>| (test.clone(), TestArgs::outline_of(&prepare(&test)).map_err(refused));
         self.suite.tests.iter().flat_map(Combination::tests).map(parse).collect()
     }
 
@@ -224,7 +224,7 @@ impl Combination {
         tests
     }
 
-    /// Refuses the options that the sweep sets itself.
+    /// Checks the options of its tests, so that a mistake is reported before the sweep begins.
     fn check_options(&self) -> Result<(), HarnessError> {
         for (flag, advice) in [
             ("--seed", "Choose the seeds with --seeds, or in the suite."),
@@ -235,7 +235,7 @@ impl Combination {
                 return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
             }
         }
-        Ok(())
+        self.tests().first().map_or(Ok(()), |test| TestArgs::parse(test).map(drop).map_err(refused))
     }
 }
 

@@ -1,8 +1,8 @@
 //! Controls nodes on this machine, in this process.
 
 use super::transport::Transport;
-use crate::docker::RunId;
 use crate::process;
+use crate::run_id::RunId;
 use agent::protocol::{Answer, Request};
 use agent::{Group, NodeFaults};
 use history::NodeId;
