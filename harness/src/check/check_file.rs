@@ -3,7 +3,7 @@
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::original_names;
 use crate::check::read_ahead;
-use crate::check::read_history::{Cores, OpenedHistory, Timed, open, scan_until, truncation_note};
+use crate::check::read_history::{Cores, OpenedHistory, Timed, Unread, open, scan_until, truncation_note};
 use crate::check::statistics::Statistics;
 use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
@@ -89,7 +89,7 @@ pub fn check(
     reader: &Reader,
     insist: bool,
     progress: &mut dyn FnMut(usize),
-) -> Result<Attempt, String> {
+) -> Result<Attempt, Unread> {
     // The checkers must exist before the first event is read, but the model is known only from the operations.
     // Therefore the beginning is read twice.
     let mut guess = match &request.model {
@@ -132,7 +132,7 @@ fn read(
     guess: &Guess,
     insist: bool,
     progress: &mut dyn FnMut(usize),
-) -> Result<(Option<Attempt>, Guess), String> {
+) -> Result<(Option<Attempt>, Guess), Unread> {
     let format = reader.format;
     let OpenedHistory { lines, source: content, .. } = open(&source.file, Some(format))?;
     let (models, made) = checkers(format, request, guess)?;
@@ -154,7 +154,7 @@ fn read(
         checker_set.observe(index, entry);
         Ok(())
     });
-    let mut read = read.map_err(|error| error.to_string())?;
+    let mut read = read?;
     progress(sequence.len());
     if read.needs_mapping && !insist {
         return Ok((Some(Attempt::NeedsMapping), whole));
@@ -249,7 +249,7 @@ impl Analysis {
 
 /// Guesses the model from the first events; or from all events if no model that applies to the first ones has the
 /// expected level.
-fn first_guess(path: &Path, reader: &Reader, request: &CheckRequest) -> Result<Guess, String> {
+fn first_guess(path: &Path, reader: &Reader, request: &CheckRequest) -> Result<Guess, Unread> {
     let first = guess(path, reader, request, GUESS_EVENTS)?;
     match checkers(reader.format, request, &first) {
         Ok(_) => Ok(first),
@@ -258,7 +258,7 @@ fn first_guess(path: &Path, reader: &Reader, request: &CheckRequest) -> Result<G
 }
 
 /// Guesses the model from the first events, at most `limit`.
-fn guess(path: &Path, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, String> {
+fn guess(path: &Path, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, Unread> {
     let source = Timed::new(open(path, Some(reader.format))?.source, request.time);
     let (mut guess, mut events) = (Guess::default(), 0);
     let scanned = scan_until(reader, source, Cores::One, |_, entry| {
@@ -266,7 +266,7 @@ fn guess(path: &Path, reader: &Reader, request: &CheckRequest, limit: usize) -> 
         events += 1;
         Ok(if events < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     });
-    scanned.map(|_| guess).map_err(|error| error.to_string())
+    Ok(scanned.map(|_| guess)?)
 }
 
 /// The names of models and their checkers.

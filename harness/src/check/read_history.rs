@@ -49,7 +49,7 @@ pub fn open(path: &Path, format: Option<Format>) -> Result<OpenedHistory<impl Bu
 }
 
 /// The end of the error message for a file that was not read in time.
-pub const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise that";
+const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise that";
 
 /// The number of bytes that are read whatever the time limit is, so that a small file always gets to its checkers.
 const FREE_BYTES: usize = 16 << 20;
@@ -126,6 +126,35 @@ pub fn scan_until(
     if ended { Ok(None) } else { scanned.map(Some) }
 }
 
+/// Why a file was not read: a text, or a [`HarnessError`] that also names the file.
+#[derive(Debug)]
+pub struct Unread<E = String> {
+    pub why: E,
+    /// `TimedOut` or `OutOfMemory` if a budget ended the reading.
+    pub kind: io::ErrorKind,
+}
+
+impl Unread {
+    /// Adds what was being done, in words that complete "cannot …".
+    pub fn doing(self, doing: String) -> Unread<HarnessError> {
+        Unread { why: HarnessError::new(doing, self.why), kind: self.kind }
+    }
+}
+
+impl From<String> for Unread {
+    fn from(why: String) -> Unread {
+        Unread { why, kind: io::ErrorKind::Other }
+    }
+}
+
+impl From<ReadError> for Unread {
+    fn from(error: ReadError) -> Unread {
+        let kind =
+            if let ReadError::Io { source, .. } = &error { source.kind() } else { io::ErrorKind::Other };
+        Unread { why: error.to_string(), kind }
+    }
+}
+
 /// The number of cores that parse a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cores {
@@ -162,7 +191,7 @@ pub fn read_whole(
     let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
     let format = open(&source.file, format).map_err(failed)?.format;
     check_options(format, options).map_err(failed)?;
-    read_with(source, &Reader::new(format, *options), Duration::MAX, bytes)
+    read_with(source, &Reader::new(format, *options), Duration::MAX, bytes).map_err(|unread| unread.why)
 }
 
 /// Reads a whole history into memory like [`read_whole`], with this reader and in at most this time.
@@ -174,9 +203,10 @@ pub fn read_with(
     reader: &Reader,
     time: Duration,
     bytes: usize,
-) -> Result<Option<(History, Scanned)>, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
-    let content = Timed::new(open(&source.file, Some(reader.format)).map_err(failed)?.source, time);
+) -> Result<Option<(History, Scanned)>, Unread<HarnessError>> {
+    let failed = |why: Unread| why.doing(format!("read {}", source.name));
+    let content =
+        Timed::new(open(&source.file, Some(reader.format)).map_err(|why| failed(why.into()))?.source, time);
     let (mut history, mut left) = (History::new(), Some(bytes));
     let scanned = read_ahead::scan(reader, content, |line, entry| {
         left = left.and_then(|left| left.checked_sub(checkers::weight(&entry.event)));
@@ -190,7 +220,7 @@ pub fn read_with(
     if left.is_none() {
         return Ok(None);
     }
-    let scanned = scanned.map_err(|error| failed(error.to_string()))?.scanned;
+    let scanned = scanned.map_err(|error| failed(error.into()))?.scanned;
     history.set_id_info(scanned.names.id_info());
     Ok(Some((history, scanned)))
 }

@@ -4,11 +4,12 @@
 //! guessed mapping. If another reading is possible and gives another verdict, the verdict is unknown.
 
 use crate::check::check_file::{self, Attempt, CheckRequest, CheckedFile};
-use crate::check::read_history::{OUT_OF_TIME, check_options, open};
+use crate::check::read_history::{Unread, check_options, open};
 use crate::store::history_file::HistoryFile;
 use checkers::{Verdict, catalog};
 use cluster::HarnessError;
 use history::formats::{Interpreted, Reader, Suspicion};
+use std::io::ErrorKind;
 
 /// Words in the names of anomalies that a write before the beginning of an excerpt can explain.
 const UNWRITTEN: [&str; 6] = ["phantom", "garbage", "unexpected", "future", "out of bounds", "never"];
@@ -40,10 +41,11 @@ pub fn check(
     source: &HistoryFile,
     request: &CheckRequest,
     progress: &mut dyn FnMut(usize),
-) -> Result<CheckedFile, HarnessError> {
-    let checked =
-        reader(source, request).and_then(|reader| Readings { source, request, progress }.check(reader));
-    checked.map_err(|why| HarnessError::new(format!("check {}", source.name), why))
+) -> Result<CheckedFile, Unread<HarnessError>> {
+    let checked = reader(source, request)
+        .map_err(Unread::from)
+        .and_then(|reader| Readings { source, request, progress }.check(reader));
+    checked.map_err(|why| why.doing(format!("check {}", source.name)))
 }
 
 struct Readings<'r> {
@@ -53,7 +55,7 @@ struct Readings<'r> {
 }
 
 impl Readings<'_> {
-    fn check(&mut self, reader: Reader) -> Result<CheckedFile, String> {
+    fn check(&mut self, reader: Reader) -> Result<CheckedFile, Unread> {
         let (mut checked, read) = self.first(reader)?;
         let Some(reader) = checked.reader.clone() else { return Ok(checked) };
         let is_guessed = self.request.model.is_none() && self.request.expect.is_none();
@@ -130,21 +132,21 @@ impl Readings<'_> {
     }
 
     /// Checks the file as a stream if that leaves no doubts, or else with a mapping.
-    fn first(&mut self, reader: Reader) -> Result<(CheckedFile, Interpreted), String> {
+    fn first(&mut self, reader: Reader) -> Result<(CheckedFile, Interpreted), Unread> {
         if reader.mapping.is_some() || !reader.has_records() {
             return self.with(self.request, &reader);
         }
         let error = match check_file::check(self.source, self.request, &reader, false, self.progress) {
             Ok(Attempt::Checked(checked, read)) => return Ok(self.with_all_fields(*checked, *read, reader)),
             Ok(Attempt::NeedsMapping) => None,
-            Err(why) if why.contains(OUT_OF_TIME) => return Err(why),
+            Err(why) if why.kind == ErrorKind::TimedOut => return Err(why),
             Err(why) => Some(why),
         };
         let mut whole = reader.clone();
         whole.mapping = Some(self.request.mapping.clone());
         match (self.with(self.request, &whole), error) {
-            (Err(why), Some(error)) if why.contains("--memory-budget") => Err(error),
-            (Err(why), None) if why.contains("--memory-budget") => {
+            (Err(why), Some(error)) if why.kind == ErrorKind::OutOfMemory => Err(error),
+            (Err(why), None) if why.kind == ErrorKind::OutOfMemory => {
                 let (mut checked, read) = self.with(self.request, &reader)?;
                 withhold(
                     &mut checked,
@@ -181,10 +183,10 @@ impl Readings<'_> {
         &mut self,
         request: &CheckRequest,
         reader: &Reader,
-    ) -> Result<(CheckedFile, Interpreted), String> {
+    ) -> Result<(CheckedFile, Interpreted), Unread> {
         match check_file::check(self.source, request, reader, true, self.progress)? {
             Attempt::Checked(checked, read) => Ok((*checked, *read)),
-            Attempt::NeedsMapping => Err("the file needs --map".to_owned()),
+            Attempt::NeedsMapping => Err("the file needs --map".to_owned().into()),
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::check_file::{self, CheckRequest, CheckedFile};
 use crate::check::extra_input;
 use crate::check::fault_results;
-use crate::check::read_history::{OUT_OF_TIME, read_with, truncation_note};
+use crate::check::read_history::{Unread, read_with, truncation_note};
 use crate::check::readings;
 use crate::cli::args::CheckArgs;
 use crate::cli::args::mapping::MappingArgs;
@@ -71,9 +71,8 @@ fn usage(error: HarnessError) -> (HarnessError, Exit) {
 }
 
 /// A file that was not read in time may be fine, so its verdict is unknown.
-fn unread(error: HarnessError) -> (HarnessError, Exit) {
-    let exit = if error.to_string().contains(OUT_OF_TIME) { Exit::Unknown } else { Exit::Usage };
-    (error, exit)
+fn unread(Unread { why, kind }: Unread<HarnessError>) -> (HarnessError, Exit) {
+    (why, if kind == std::io::ErrorKind::TimedOut { Exit::Unknown } else { Exit::Usage })
 }
 
 /// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and ignored them.
@@ -224,7 +223,8 @@ fn check_history(args: &Arguments<'_>, source: &HistoryFile) -> CheckResult {
     let checked = checked.map_err(unread)?;
     finish(args, source, &checked, || {
         let Some(reader) = &checked.reader else { return Ok(None) };
-        let read = read_with(source, reader, Duration::MAX, request.bytes / 3 * 2)?;
+        let read =
+            read_with(source, reader, Duration::MAX, request.bytes / 3 * 2).map_err(|unread| unread.why)?;
         Ok(read.map(|(history, _)| history))
     })
 }

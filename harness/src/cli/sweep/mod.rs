@@ -81,8 +81,9 @@ fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
             serde_json::to_value(line).unwrap_or_else(|error| json!({"error": error.to_string()}))
         })
     });
-    let titles =
-        results::groups(results).into_iter().map(|(name, runs)| (name, results::reproduce_command(&runs)));
+    let titles = results::groups(results)
+        .into_iter()
+        .map(|(name, runs)| (name, runs[0].exit(), results::reproduce_command(&runs)));
     github::publish_groups(titles, &page);
 }
 
@@ -394,7 +395,7 @@ fn first_anomalies<'r>(
     results: &'r [TestLine],
     among: &BTreeSet<Vec<String>>,
 ) -> Vec<(String, &'r TestLine)> {
-    let groups = results::groups(results).into_iter().filter(|(name, _)| name.starts_with("invalid"));
+    let groups = results::groups(results).into_iter().filter(|(_, lines)| lines[0].exit() == Exit::Invalid);
     let first = groups.filter_map(|(name, lines)| {
         let simulated = lines.into_iter().find(|line| among.contains(results::combination(&line.test)))?;
         Some((name, simulated))

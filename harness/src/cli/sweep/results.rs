@@ -204,7 +204,7 @@ pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
             (format!("{verdict}  {what}"), lines)
         })
         .collect();
-    groups.sort_by_key(|(name, lines)| (!name.starts_with("invalid"), std::cmp::Reverse(lines.len())));
+    groups.sort_by_key(|(_, lines)| (lines[0].exit() != Exit::Invalid, std::cmp::Reverse(lines.len())));
     groups
 }
 

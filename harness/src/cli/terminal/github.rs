@@ -24,11 +24,11 @@ pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
 }
 
 /// Shows the results of many runs in GitHub Actions, if this program runs there: an annotation for each group of equal
-/// anomalies (its name, and the command that repeats its first run), and the plain text `page` as a summary.
-pub fn publish_groups(groups: impl Iterator<Item = (String, String)>, page: &str) {
+/// anomalies (its name, its exit code, and the command that repeats its first run), and the plain text `page` as a summary.
+pub fn publish_groups(groups: impl Iterator<Item = (String, Exit, String)>, page: &str) {
     if is_here() {
-        for (name, command) in groups {
-            let level = if name.starts_with("unknown") { "warning" } else { "error" };
+        for (name, exit, command) in groups {
+            let level = if exit == Exit::Unknown { "warning" } else { "error" };
             terminal::print_unescaped(&line(level, &name, &format!("Reproduce: {command}")));
         }
         append(&code_block(page));
