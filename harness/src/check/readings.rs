@@ -87,22 +87,26 @@ impl Readings<'_> {
             }
         }
         if checked.analysis.verdict == Verdict::Invalid {
+            let is_mixed = request.model.is_none() && reader.has_records() && shares_reads(&checked.models);
             let is_explained =
                 read.is_excerpt && has(&checked, &UNWRITTEN) && !has(&checked, &["stale", "lost element"]);
-            if let Some(why) = self.confirm(&read.suspicions, &request, reader) {
+            let doubts = [
+                (
+                    !read.guesses.is_empty(),
+                    "the anomalies may come from how the file was read: settle that as described above",
+                ),
+                (
+                    is_mixed,
+                    "the reads of registers and of other objects look alike: check each kind in a file of its own",
+                ),
+                (
+                    is_explained,
+                    "operations before the excerpt may explain the anomalies: check the whole history",
+                ),
+            ];
+            let doubt = doubts.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why.to_owned());
+            if let Some(why) = self.confirm(&read.suspicions, &request, reader).or(doubt) {
                 withhold(&mut checked, why);
-            } else if !read.guesses.is_empty() {
-                withhold(
-                    &mut checked,
-                    "the anomalies may come from how the file was read: settle that as described above"
-                        .to_owned(),
-                );
-            } else if is_explained {
-                withhold(
-                    &mut checked,
-                    "operations before the excerpt may explain the anomalies: check the whole history"
-                        .to_owned(),
-                );
             }
         }
         Ok(checked)
@@ -189,6 +193,12 @@ impl Readings<'_> {
             Attempt::NeedsMapping => Err("the file needs --map".to_owned().into()),
         }
     }
+}
+
+/// Whether several of these models have a function `read` or `get`, which a file can have only for one of them.
+fn shares_reads(models: &[String]) -> bool {
+    let has = |names: &[&str]| models.iter().any(|model| names.contains(&model.as_str()));
+    has(&["register"]) && has(&["counter", "set", "list", "text"])
 }
 
 /// Whether the name of some anomaly has one of these words.

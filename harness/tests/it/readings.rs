@@ -360,6 +360,46 @@ fn a_number_that_a_change_returns_may_be_a_code() {
 }
 
 #[test]
+fn the_result_of_a_change_may_deny_its_status() {
+    for change in ["cas,5,2,,1", "cas,5,2,,mismatch", "put,,,2,NOT_STORED"] {
+        let table = format!(
+            "op,old,new,value,result,start,end,status\nput,,,1,STORED,1,2,ok\n{change},3,4,ok\nget,,,,1,5,6,ok\n"
+        );
+        expect(&table, "", 2, &["invalid with --map type.ok=ok, but valid with --map type.ok=return"]);
+        expect(&table, "--map type.ok=ok", 1, &[]);
+    }
+    expect(
+        "op,value,result,start,end,status\nput,1,STORED,1,2,ok\nput,2,STORED,3,4,ok\nget,,1,5,6,ok\n",
+        "",
+        1,
+        &["stale"],
+    );
+}
+
+#[test]
+fn reads_that_never_return_what_was_written_may_have_another_notation() {
+    let table = |[first, second, third, fourth]: [&str; 4]| {
+        format!("op;value;start;end\nput;{first};1;2\nget;{second};3;4\nput;{third};5;6\nget;{fourth};7;8\n")
+    };
+    for values in
+        [["255", "0xff", "255", "0xff"], ["abc", "YWJj", "abd", "YWJk"], ["1", "[1,7]", "1", "[1,7]"]]
+    {
+        expect(table(values), "", 2, &["no read returns a value that was written"]);
+        expect(table(values), "--map unwrap=no", 1, &["phantom"]);
+    }
+    expect(table(["1", "7", "2", "7"]), "", 1, &["phantom"]);
+    expect(table(["1", "1", "2", "x"]), "", 1, &["phantom"]);
+}
+
+#[test]
+fn reads_that_may_belong_to_two_kinds_of_objects_prove_nothing() {
+    for rows in ["set,c,10,1,2\ninc,c,,3,4\nget,c,11,5,6", "put,r,5,1,2\ninc,c,,3,4\nget,r,5,5,6"] {
+        expect(format!("op,key,value,start,end\n{rows}\n"), "", 2, &["each kind in a file of its own"]);
+    }
+    expect(edn("0 write 1; 0 enqueue 1; 0 read nil"), "", 1, &["stale"]);
+}
+
+#[test]
 fn the_error_of_a_read_may_say_that_it_found_nothing() {
     let table = |error| {
         format!("op,key,value,error,start,end\nput,x,1,none,1,2\nget,x,,{error},3,4\nget,x,1,-,5,6\n")

@@ -8,6 +8,7 @@ mod etcd;
 mod fields;
 mod keys;
 mod meaning;
+mod notation;
 mod sheet;
 mod spans;
 mod suspicions;
@@ -62,6 +63,9 @@ pub(super) fn convert(
     let timeline = Timeline::of(&entries, &fields, mapping, &mut notes)?;
     let values = Values::new(&fields, &timeline.operations, mapping, &mut notes)?;
     let is_jepsen = notes.entries.is_empty() && timeline.operations.iter().all(Operation::has_call);
+    if !is_jepsen && mapping.unwraps.is_none() && !sheet.has_initial {
+        values.note_other_notation(&timeline.operations, &mut notes);
+    }
     let suspicions = suspicions::find(&values, &timeline.operations, mapping, is_jepsen);
     let unit = label_unit(&entries, sheet);
     let all_times = || timeline.steps.iter().filter_map(|step| step.time);

@@ -250,7 +250,7 @@ impl<'f> File<'_, 'f> {
         };
         let mut hints: Vec<_> =
             self.unused(is_message).filter(|_| !fields.has(Role::Error)).map(Hint::ErrorField).collect();
-        let has_message = !hints.is_empty();
+        let has_message = !hints.is_empty() || self.has_unclear_results();
         let doubtful =
             ok.iter().filter(|(_, row)| has_message || fields.cell(row, Role::Error).is_some_and(is_error));
         let kind = doubtful.filter_map(|(_, row)| fields.cell(row, Role::Type).map(word)).next();
@@ -258,6 +258,17 @@ impl<'f> File<'_, 'f> {
             |kind: &&str| !self.mapping.kinds.contains_key(*kind) && vocabulary::kind(kind) == Some(Kind::Ok);
         hints.extend(kind.filter(is_open).map(|kind| Hint::ErrorBeatsType(kind.to_owned())));
         hints
+    }
+
+    /// Whether changes that count as ok have results that could deny it: a `cas` any unknown one, others different words.
+    fn has_unclear_results(&self) -> bool {
+        let mut first = FxHashMap::default();
+        self.operations.iter().filter(|operation| self.values.kind(operation) == Kind::Ok).any(|operation| {
+            let function = operation.first.function;
+            let result = self.values.unclear_result(operation);
+            result
+                .is_some_and(|result| function == "cas" || *first.entry(function).or_insert(result) != result)
+        })
     }
 
     /// Suspects the value of an increment that has only one record.

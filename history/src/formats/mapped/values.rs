@@ -8,28 +8,25 @@ use super::sheet::word;
 use super::timeline::Operation;
 use super::{Notes, unclear};
 use crate::formats::syntax::lexer::Tape;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The number of guessed words for nil that are printed.
-const SHOWN_WORDS: usize = 5;
 
 /// How the values of one file are written.
 pub(super) struct Values<'f> {
     pub fields: &'f Fields<'f>,
     /// Whether values name their object, as in `[key value]`.
-    is_keyed: bool,
+    pub is_keyed: bool,
     /// Whether they would name objects even beside a field for the key: transactions, and reads of `[key nil]`.
     pub name_objects: bool,
     /// The results of reads that mean that the object does not exist.
-    absent: BTreeSet<String>,
+    pub absent: BTreeSet<String>,
     /// The parts of results that show that a read failed, in lower case.
     error_texts: Vec<String>,
     /// The errors of reads that were guessed to mean that the object does not exist.
     pub absent_errors: Vec<String>,
     /// The written value for each result that wraps one.
-    unwrapped: FxHashMap<String, String>,
+    pub unwrapped: FxHashMap<String, String>,
     /// What the user said about the results of changes.
     kinds: BTreeMap<String, Kind>,
 }
@@ -42,17 +39,6 @@ pub(super) fn is_error(cell: &str) -> bool {
     !is_success
         && !matches!(word(cell), "" | "0" | "false" | "no" | "{}" | "[]")
         && !vocabulary::means_null(word(cell))
-}
-
-/// Returns the text inside the brackets and quotes of a word such as `Ok(Some(1))`, `b'a'` or `[[1]]`.
-fn innermost(mut word: &str) -> &str {
-    let brackets = [("(", ")"), ("[", "]"), ("'", "'"), ("\"", "\""), ("\\\"", "\\\"")];
-    while let Some(inside) = brackets.iter().find_map(|(open, close)| {
-        word.trim_start_matches(|c: char| c.is_ascii_alphabetic()).strip_prefix(open)?.strip_suffix(close)
-    }) {
-        word = inside.trim_end_matches(',');
-    }
-    word
 }
 
 impl<'f> Values<'f> {
@@ -174,105 +160,6 @@ impl<'f> Values<'f> {
         }
     }
 
-    /// Returns the word for a value, without the key that it may name.
-    fn bare(&self, cell: &str) -> String {
-        let pair = self.is_keyed.then(|| self.pair(cell)).flatten();
-        word(pair.as_ref().map_or(cell, |[_, value]| value)).to_owned()
-    }
-
-    /// Returns the suitable words that reads returned although nothing may have written them, in the order of the history.
-    pub fn unwritten(&self, operations: &[Operation<'_>], suits: impl Fn(&String) -> bool) -> Vec<String> {
-        let is_read = |operation: &&Operation<'_>| {
-            matches!(operation.first.function, "read" | "get" | "dequeue") && self.kind(operation) == Kind::Ok
-        };
-        let read = operations.iter().filter(is_read).filter_map(|read| Some(self.bare(&self.result(read)?)));
-        let mut words: Vec<String> = read.filter(suits).collect();
-        if !words.is_empty() {
-            let mut known: FxHashSet<String> =
-                self.written(operations).map(|value| word(&value).to_owned()).collect();
-            words.retain(|word| known.insert(word.clone()));
-        }
-        words
-    }
-
-    /// Returns the values that changes may have written.
-    fn written(&self, operations: &[Operation<'_>]) -> impl Iterator<Item = String> {
-        let changes = operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
-        changes.filter_map(|change| {
-            let second = |cell: String, is_pair: bool| {
-                is_pair.then(|| self.pair(&cell)).flatten().map_or(cell, |[_, second]| second)
-            };
-            Some(second(
-                second(self.argument(change)?.into_owned(), self.is_keyed),
-                change.first.function == "cas",
-            ))
-        })
-    }
-
-    /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with that value.
-    pub fn wrapped(&self, operations: &[Operation<'_>]) -> FxHashMap<String, String> {
-        let is_collection =
-            |operation: &Operation<'_>| matches!(operation.first.function, "add" | "append" | "broadcast");
-        let words = self.unwritten(operations, |word| innermost(word) != word);
-        if words.is_empty() || operations.iter().any(is_collection) {
-            return FxHashMap::default();
-        }
-        let written: FxHashMap<String, String> =
-            self.written(operations).map(|value| (word(&value).to_owned(), value)).collect();
-        words
-            .into_iter()
-            .filter_map(|word| Some((word.clone(), written.get(innermost(&word))?.clone())))
-            .collect()
-    }
-
-    /// Returns the error of a read whose type leaves its outcome to the error.
-    fn error_of_read<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
-        let done = operation.done.filter(|done| matches!(done.kind, Kind::Return | Kind::Refused))?;
-        let error = self.fields.cell(done.row, Role::Error).filter(|error| is_error(error))?;
-        matches!(operation.first.function, "read" | "get" | "dequeue").then(|| word(error))
-    }
-
-    /// Whether this is a read whose error says that the object does not exist.
-    fn found_nothing(&self, operation: &Operation<'_>) -> bool {
-        self.error_of_read(operation).is_some_and(|error| self.absent.contains(error))
-    }
-
-    /// Takes words such as `null` and `NOT_FOUND` for nil, unless they are also written.
-    fn guess_absent(&mut self, operations: &[Operation<'_>], mapping: &Mapping, notes: &mut Notes) {
-        let is_new = |word: &String| {
-            vocabulary::means_absent(word) && !self.absent.contains(word) && !(self.is_keyed && word == "nil")
-        };
-        let mut words: BTreeSet<String> = self.unwritten(operations, is_new).into_iter().collect();
-        if mapping.absent.is_empty() {
-            let errors: BTreeSet<&str> =
-                operations.iter().filter_map(|read| self.error_of_read(read)).collect();
-            self.absent_errors = errors
-                .into_iter()
-                .filter(|error| vocabulary::means_absent(error))
-                .map(str::to_owned)
-                .collect();
-            words.extend(self.absent_errors.clone());
-        }
-        notes.entries.extend(words.iter().take(SHOWN_WORDS).map(|word| format!("nil={}", quoted(word))));
-        self.absent.extend(words);
-    }
-
-    /// Returns a result in the notation of writes, and with nil in place of a word for it.
-    fn as_written<'c>(&self, result: Cow<'c, str>) -> Cell<'c> {
-        if self.absent.is_empty() && self.unwrapped.is_empty() {
-            return Some(result);
-        }
-        let word = self.bare(&result);
-        let value = self.unwrapped.get(&word);
-        if value.is_none() && !self.absent.contains(&word) {
-            return Some(result);
-        }
-        match self.pair(&result).filter(|_| self.is_keyed) {
-            Some([key, _]) => Some(format!("[{key} {}]", value.map_or("nil", String::as_str)).into()),
-            None => value.cloned().map(Cow::Owned),
-        }
-    }
-
     /// Returns the items of a cell, if it is a list.
     pub fn items(&self, cell: &str) -> Option<Vec<String>> {
         let mut tape = Tape::default();
@@ -285,7 +172,7 @@ impl<'f> Values<'f> {
         Some(tape.inside(tape.root()).map(text).collect())
     }
 
-    fn pair(&self, cell: &str) -> Option<[String; 2]> {
+    pub fn pair(&self, cell: &str) -> Option<[String; 2]> {
         self.items(cell)?.try_into().ok()
     }
 
@@ -341,7 +228,7 @@ impl<'f> Values<'f> {
     }
 
     /// Returns the result of an operation that has one.
-    fn result<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
+    pub fn result<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
         let cell = |role| self.fields.cell(operation.done?.row, role);
         let is_missing = cell(Role::Found).is_some_and(|found| matches!(word(found), "false" | "f" | "0"));
         // Where one record has both, its value is the argument.
@@ -381,12 +268,14 @@ impl<'f> Values<'f> {
 
     /// Whether a change has a result that is not known to mean success, and no type that says so.
     fn has_unclear_result(&self, operation: &Operation<'_>) -> bool {
-        let is_unclear = |result: &str| {
-            let is_word = result.starts_with(['"', ':']);
-            self.said(result).is_none() && (is_word || operation.first.function == "cas")
-        };
         operation.done.is_some_and(|done| done.kind == Kind::Return)
-            && self.verdict(operation).is_some_and(is_unclear)
+            && self.unclear_result(operation).is_some()
+    }
+
+    /// Returns the result of a change if it is not known to mean success.
+    pub fn unclear_result<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
+        let could_deny = |result: &str| result.starts_with(['"', ':']) || operation.first.function == "cas";
+        self.verdict(operation).filter(|result| self.said(result).is_none() && could_deny(result))
     }
 
     fn has_error_text(&self, operation: &Operation<'_>) -> bool {

@@ -1,0 +1,163 @@
+//! Relates the results of reads to the written values: words for nil, and values in another notation.
+
+use super::Notes;
+use super::sheet::word;
+use super::timeline::Operation;
+use super::values::{Cell, Values, is_error};
+use crate::formats::Mapping;
+use crate::formats::mapping::quoted;
+use crate::formats::vocabulary::{self, Kind, Role};
+use rustc_hash::{FxHashMap, FxHashSet};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+/// The number of guessed words for nil that are printed.
+const SHOWN_WORDS: usize = 5;
+
+/// Returns the text inside the brackets and quotes of a word such as `Ok(Some(1))`, `b'a'` or `[[1]]`.
+fn innermost(mut word: &str) -> &str {
+    let brackets = [("(", ")"), ("[", "]"), ("'", "'"), ("\"", "\""), ("\\\"", "\\\"")];
+    while let Some(inside) = brackets.iter().find_map(|(open, close)| {
+        word.trim_start_matches(|c: char| c.is_ascii_alphabetic()).strip_prefix(open)?.strip_suffix(close)
+    }) {
+        word = inside.trim_end_matches(',');
+    }
+    word.trim_end_matches("\\n").trim_end_matches("\\r").trim()
+}
+
+impl Values<'_> {
+    /// Returns the word for a value, without the key that it may name.
+    pub fn bare(&self, cell: &str) -> String {
+        let pair = self.is_keyed.then(|| self.pair(cell)).flatten();
+        word(pair.as_ref().map_or(cell, |[_, value]| value)).to_owned()
+    }
+
+    /// Returns the suitable words that reads returned although nothing may have written them, in the order of the history.
+    pub fn unwritten(&self, operations: &[Operation<'_>], suits: impl Fn(&String) -> bool) -> Vec<String> {
+        let is_read = |operation: &&Operation<'_>| {
+            matches!(operation.first.function, "read" | "get" | "dequeue") && self.kind(operation) == Kind::Ok
+        };
+        let read = operations.iter().filter(is_read).filter_map(|read| Some(self.bare(&self.result(read)?)));
+        let mut words: Vec<String> = read.filter(suits).collect();
+        if !words.is_empty() {
+            let mut known: FxHashSet<String> =
+                self.written(operations).map(|value| word(&value).to_owned()).collect();
+            words.retain(|word| known.insert(word.clone()));
+        }
+        words
+    }
+
+    /// Returns the values that changes may have written.
+    fn written(&self, operations: &[Operation<'_>]) -> impl Iterator<Item = String> {
+        let changes = operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
+        changes.filter_map(|change| {
+            let second = |cell: String, is_pair: bool| {
+                is_pair.then(|| self.pair(&cell)).flatten().map_or(cell, |[_, second]| second)
+            };
+            Some(second(
+                second(self.argument(change)?.into_owned(), self.is_keyed),
+                change.first.function == "cas",
+            ))
+        })
+    }
+
+    /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with that value.
+    pub fn wrapped(&self, operations: &[Operation<'_>]) -> FxHashMap<String, String> {
+        let is_collection =
+            |operation: &Operation<'_>| matches!(operation.first.function, "add" | "append" | "broadcast");
+        let words = self.unwritten(operations, |word| innermost(word) != word);
+        if words.is_empty() || operations.iter().any(is_collection) {
+            return FxHashMap::default();
+        }
+        let written: FxHashMap<String, String> =
+            self.written(operations).map(|value| (word(&value).to_owned(), value)).collect();
+        words
+            .into_iter()
+            .filter_map(|word| Some((word.clone(), written.get(innermost(&word))?.clone())))
+            .collect()
+    }
+
+    /// Returns the error of a read whose type leaves its outcome to the error.
+    fn error_of_read<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
+        let done = operation.done.filter(|done| matches!(done.kind, Kind::Return | Kind::Refused))?;
+        let error = self.fields.cell(done.row, Role::Error).filter(|error| is_error(error))?;
+        matches!(operation.first.function, "read" | "get" | "dequeue").then(|| word(error))
+    }
+
+    /// Whether this is a read whose error says that the object does not exist.
+    pub fn found_nothing(&self, operation: &Operation<'_>) -> bool {
+        self.error_of_read(operation).is_some_and(|error| self.absent.contains(error))
+    }
+
+    /// Takes words such as `null` and `NOT_FOUND` for nil, unless they are also written.
+    pub fn guess_absent(&mut self, operations: &[Operation<'_>], mapping: &Mapping, notes: &mut Notes) {
+        let is_new = |word: &String| {
+            vocabulary::means_absent(word) && !self.absent.contains(word) && !(self.is_keyed && word == "nil")
+        };
+        let mut words: BTreeSet<String> = self.unwritten(operations, is_new).into_iter().collect();
+        if mapping.absent.is_empty() {
+            let errors: BTreeSet<&str> =
+                operations.iter().filter_map(|read| self.error_of_read(read)).collect();
+            self.absent_errors = errors
+                .into_iter()
+                .filter(|error| vocabulary::means_absent(error))
+                .map(str::to_owned)
+                .collect();
+            words.extend(self.absent_errors.clone());
+        }
+        notes.entries.extend(words.iter().take(SHOWN_WORDS).map(|word| format!("nil={}", quoted(word))));
+        self.absent.extend(words);
+    }
+
+    /// Returns a result in the notation of writes, and with nil in place of a word for it.
+    pub fn as_written<'c>(&self, result: Cow<'c, str>) -> Cell<'c> {
+        if self.absent.is_empty() && self.unwrapped.is_empty() {
+            return Some(result);
+        }
+        let word = self.bare(&result);
+        let value = self.unwrapped.get(&word);
+        if value.is_none() && !self.absent.contains(&word) {
+            return Some(result);
+        }
+        match self.pair(&result).filter(|_| self.is_keyed) {
+            Some([key, _]) => Some(format!("[{key} {}]", value.map_or("nil", String::as_str)).into()),
+            None => value.cloned().map(Cow::Owned),
+        }
+    }
+
+    /// Notes if no read returns a value that was written, and they are several or of another kind than these.
+    pub fn note_other_notation(&self, operations: &[Operation<'_>], notes: &mut Notes) {
+        let is_plain = |operation: &Operation<'_>| {
+            matches!(
+                operation.first.function,
+                "read" | "get" | "write" | "put" | "cas" | "delete" | "enqueue" | "dequeue"
+            )
+        };
+        let reads = operations
+            .iter()
+            .filter(|read| vocabulary::has_result(read.first.function) && self.kind(read) == Kind::Ok);
+        let read = reads.filter_map(|read| Some(self.bare(&self.result(read)?)));
+        let read: BTreeSet<String> =
+            read.filter(|word| !word.is_empty() && word != "nil" && !self.absent.contains(word)).collect();
+        let written: BTreeSet<String> =
+            self.written(operations).map(|value| word(&value).to_owned()).collect();
+        let shapes = |words: &BTreeSet<String>| -> BTreeSet<_> {
+            words
+                .iter()
+                .map(|word| (word.parse::<f64>().is_ok(), word.starts_with('['), word.starts_with('{')))
+                .collect()
+        };
+        if let (Some(result), Some(value)) = (read.first(), written.first())
+            && operations.iter().all(is_plain)
+            && read.is_disjoint(&written)
+            && (read.len() > 1 || shapes(&read).is_disjoint(&shapes(&written)))
+        {
+            notes.guesses.push(format!(
+                "no read returns a value that was written, as with {} for {}: write both alike, name the part of the result with \
+                 --map result=FIELD, or add --map unwrap=no if they differ indeed",
+                quoted(result),
+                quoted(value)
+            ));
+        }
+    }
+}
