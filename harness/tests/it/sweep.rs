@@ -263,7 +263,7 @@ fn start_long_test(store: &TempDir) -> Child {
 fn a_test_ends_properly_when_its_sweep_is_killed() {
     let store = TempDir::new().expect("there is a temporary directory");
     let mut child = start_long_test(&store);
-    assert_eq!(processes_with(store.path(), " test raft ").len(), 1);
+    assert_eq!(processes_with(store.path(), " execute ").len(), 1);
     child.kill().expect("it is our child");
     child.wait().expect("it is our child");
     wait_until("the test and its nodes end", || processes_with(store.path(), "").is_empty());

@@ -109,7 +109,7 @@ mod tests {
         controller.args([
             "--include-ignored",
             "--exact",
-            "tether::tests::a_node_that_changes_its_user_does_not_outlive_its_controller",
+            "hosts::tether::tests::a_node_that_changes_its_user_does_not_outlive_its_controller",
         ]);
         controller.env(COPY, directory.path()).stdout(Stdio::null());
         if held {
