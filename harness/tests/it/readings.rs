@@ -338,7 +338,7 @@ fn a_result_may_wrap_the_written_value() {
         expect(&table, "", 2, &["invalid with --map unwrap=no, but valid with --map unwrap=yes"]);
         expect(&table, "--map unwrap=yes", 0, &[]);
         expect(&table, "--map unwrap=no", 1, &["phantom"]);
-        expect(table + "put,x,2,3,4\n", "", 1, &[]);
+        expect(table + "put,x,2,3,4\n", "--map unwrap=yes", 1, &["stale"]);
     }
 }
 
