@@ -348,9 +348,9 @@ impl State {
         ingress.filter.heal(&sources)?;
         for link in links {
             let from = self.of(link.from);
-            let dropped = from.iter().filter_map(|address| dropped.get(address)).sum();
+            let dropped: u64 = from.iter().filter_map(|address| dropped.get(address)).sum();
             let past_counts = self.past_counts.entry(*link).or_default();
-            *past_counts = *past_counts + LinkCounts { dropped, ..LinkCounts::default() };
+            past_counts.dropped += dropped;
         }
         Ok(())
     }
@@ -361,7 +361,7 @@ impl State {
         let seen = PacketCounts::at(&mut ingress.filter)?;
         for (peer, addresses) in self.addresses.iter().filter(|(peer, _)| **peer != node) {
             let past_counts = self.past_counts.entry(Link { from: *peer, to: node }).or_default();
-            *past_counts = *past_counts + seen.from(addresses);
+            *past_counts += seen.from(addresses);
         }
         Ok(())
     }
