@@ -17,6 +17,9 @@ use std::time::{Duration, Instant};
 
 /// How long a thread may take to stop. A thread that waits for a device may not stop at all.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long it may take to stop again after it was resumed to work for this program, for example under a limit of its processor
+/// time. Only a stopped thread can get its own registers back; without them it crashes.
+const WORK_TIMEOUT: Duration = Duration::from_secs(300);
 /// How often its state is checked before this thread sleeps between the checks.
 const SPINS: u32 = 50;
 /// Defined in `linux/ptrace.h`, but not in every C library.
@@ -125,7 +128,7 @@ impl StoppedProcess {
     /// Waits until a seized thread has stopped, and delivers its pending signals; false if one of them kills it.
     fn wait_until_stopped(&self, id: i32) -> Result<bool, ClockError> {
         loop {
-            let signal = match self.wait(id)? {
+            let signal = match self.wait(id, STOP_TIMEOUT)? {
                 Some(Stop::Event) => return Ok(true),
                 Some(Stop::Signal(signal)) => signal,
                 Some(Stop::Syscall) => 0,
@@ -141,7 +144,7 @@ impl StoppedProcess {
     /// Waits until a thread stops, and returns why; `None` if it has ended.
     ///
     /// It waits for stops only: the exit status of a child is left for the code that started it.
-    fn wait(&self, id: i32) -> Result<Option<Stop>, ClockError> {
+    fn wait(&self, id: i32, limit: Duration) -> Result<Option<Stop>, ClockError> {
         let begun = Instant::now();
         for turn in 0u32.. {
             match stopped(id) {
@@ -157,8 +160,8 @@ impl StoppedProcess {
                     if has_ended(state) {
                         return Ok(None);
                     }
-                    if begun.elapsed() > STOP_TIMEOUT {
-                        let (pid, limit_ms) = (self.pid, STOP_TIMEOUT.as_millis());
+                    if begun.elapsed() > limit {
+                        let (pid, limit_ms) = (self.pid, limit.as_millis());
                         let state = state.unwrap_or('?');
                         return Err(ClockError::Stuck { pid, thread: id, limit_ms, state });
                     }
@@ -221,7 +224,7 @@ impl StoppedProcess {
         loop {
             let id = self.threads[index].id;
             request(how, id, 0, 0).map_err(ClockError::system(self.pid, "resume it"))?;
-            match self.wait(id)? {
+            match self.wait(id, WORK_TIMEOUT)? {
                 Some(stop) if stop == until => return Ok(()),
                 Some(Stop::Signal(signal)) => self.threads[index].deferred.push(signal),
                 Some(Stop::Event | Stop::Syscall) => {}
@@ -371,4 +374,28 @@ fn stopped(id: i32) -> io::Result<Option<c_int>> {
 
 fn checked(result: libc::c_long) -> io::Result<()> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+#[cfg(all(test, target_arch = "x86_64"))]
+mod tests {
+    use super::*;
+    use crate::clock::vdso::Vdso;
+    use std::io::{BufRead, BufReader, Write};
+    use std::process::{Command, Stdio};
+
+    #[test]
+    #[ignore = "real: traces a process"]
+    fn a_process_that_executes_a_system_call_slowly_goes_on_unharmed() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let (mut input, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
+        let (mut lines, pid) = (output.lines(), child.id().cast_signed());
+        let mut echo = || writeln!(input, "alive").ok().and_then(|()| lines.next()?.ok());
+        assert_eq!(echo().as_deref(), Some("alive"));
+        let at = Vdso::of(pid).unwrap().find(&SYSTEM_CALL).unwrap();
+        let millis = STOP_TIMEOUT.as_millis() as u64 + 500;
+        while_stopped(pid, |process| process.call(at, libc::SYS_poll, [0, 0, millis, 0, 0, 0])).unwrap();
+        assert_eq!(echo().as_deref(), Some("alive"));
+        drop(input);
+        assert!(child.wait().unwrap().success());
+    }
 }
