@@ -361,6 +361,15 @@ fn a_number_that_a_change_returns_may_be_a_code() {
 
 #[test]
 fn the_result_of_a_change_may_deny_its_status() {
+    for (done, denied) in [("", "NOT_STORED"), ("[true 7]", "[false 7]")] {
+        let rows = format!("put,1,{done},1,2,ok\nput,2,{denied},3,4,ok\nget,,1,5,6,ok\n");
+        expect(
+            format!("op,value,result,start,end,status\n{rows}"),
+            "",
+            2,
+            &["valid with --map type.ok=return"],
+        );
+    }
     for change in ["cas,5,2,,1", "cas,5,2,,mismatch", "put,,,2,NOT_STORED"] {
         let table = format!(
             "op,old,new,value,result,start,end,status\nput,,,1,STORED,1,2,ok\n{change},3,4,ok\nget,,,,1,5,6,ok\n"

@@ -266,8 +266,7 @@ impl<'f> File<'_, 'f> {
         self.operations.iter().filter(|operation| self.values.kind(operation) == Kind::Ok).any(|operation| {
             let function = operation.first.function;
             let result = self.values.unclear_result(operation);
-            result
-                .is_some_and(|result| function == "cas" || *first.entry(function).or_insert(result) != result)
+            result.is_some() && function == "cas" || *first.entry(function).or_insert(result) != result
         })
     }
 

@@ -274,7 +274,9 @@ impl<'f> Values<'f> {
 
     /// Returns the result of a change if it is not known to mean success.
     pub fn unclear_result<'c>(&self, operation: &Operation<'c>) -> Option<&'c str> {
-        let could_deny = |result: &str| result.starts_with(['"', ':']) || operation.first.function == "cas";
+        let could_deny = |result: &str| {
+            result.starts_with(['"', ':']) || result.contains("false") || operation.first.function == "cas"
+        };
         self.verdict(operation).filter(|result| self.said(result).is_none() && could_deny(result))
     }
 
