@@ -1,6 +1,6 @@
 //! Searches for a seed with which a test fails.
 
-use crate::run::{RunResult, Test};
+use crate::run::{Executor, RunResult, Test};
 use crate::store::runs::remove_if_empty;
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -19,10 +19,9 @@ impl Test {
     /// Those of [`Test::run`].
     pub fn sweep(&self, seeds: impl IntoIterator<Item = u64>) -> Result<Option<RunResult>, HarnessError> {
         let (mut seeds, stop) = (seeds.into_iter().peekable(), AtomicBool::new(false));
-        let is_suspect = |seed: &u64| {
-            let simulated = self.spec.on.is_sim().then(|| self.clone().seed(*seed).simulate(&stop).ok());
-            simulated.flatten().is_none_or(|run| run.verdict != Verdict::Valid || run.failure.is_some())
-        };
+        let executor = Executor::new(&stop);
+        let is_suspect =
+            |seed: &u64| executor.preview(&self.clone().seed(*seed)).is_none_or(|run| !run.has_passed());
         while seeds.peek().is_some() {
             let batch: Vec<u64> = seeds.by_ref().take(BATCH).collect();
             for seed in batch.into_par_iter().filter(is_suspect).collect::<Vec<_>>() {

@@ -43,14 +43,19 @@ pub fn write_error(run: &RunDirectory, analysis: Option<&Analysis>, error: &Harn
 /// Returns the name of a run in `junit.xml`: its title, with the faults and the seed if they were given. GitLab ignores all but
 /// the first test case of a name. A random seed would change the names with each pipeline.
 fn suite_name(test: &TestFile) -> String {
+    // Older versions recorded only their arguments.
     let given = |option: &str| {
         let mut words = test.argv.iter().skip_while(|word| word.split('=').next() != Some(option));
         let joined = words.next()?.split_once('=').map(|(_, value)| value);
-        joined.or_else(|| words.next().map(String::as_str))
+        joined.or_else(|| words.next().map(String::as_str)).map(str::to_owned)
     };
-    let parts = [("faults", "--nemesis"), ("seed", "--seed")]
-        .map(|(what, option)| given(option).map_or_else(String::new, |value| format!(", {what} {value}")));
-    test.title() + &parts.concat()
+    test.title() + &test.given.clone().unwrap_or_else(|| variant(given("--nemesis"), given("--seed")))
+}
+
+/// Returns what follows the title in the name of a run with these faults and this seed.
+pub fn variant(faults: Option<String>, seed: Option<String>) -> String {
+    let parts = [("faults", faults), ("seed", seed)].into_iter();
+    parts.filter_map(|(what, value)| Some(format!(", {what} {}", value?))).collect()
 }
 
 fn write_page(

@@ -7,6 +7,7 @@ use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::tally::Tally;
+use crate::report::results;
 use crate::spec::faults::{self, PlannedFaults};
 use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, setup, swarm};
 use crate::store::observations::Observer;
@@ -27,6 +28,8 @@ use workloads::{Settings, Workload};
 pub struct Assembly {
     /// The test, with its seed and its number of nodes.
     pub test: Test,
+    /// The faults and the seed, as far as the user has given them.
+    pub given: String,
     pub system: SystemSpec,
     pub seed: u64,
     pub nodes: u16,
@@ -73,6 +76,13 @@ pub struct Simulated {
     pub failure: Option<HarnessError>,
 }
 
+impl Simulated {
+    /// Returns whether the verdict is valid and the harness had no error.
+    pub(crate) fn has_passed(&self) -> bool {
+        self.verdict == Verdict::Valid && self.failure.is_none()
+    }
+}
+
 impl Assembly {
     /// Validates a test, and lets its seed choose what is left open.
     ///
@@ -86,6 +96,8 @@ impl Assembly {
             engine.list_containers()?;
         }
         test.spec.nodes = setup::given_nodes(&test.spec, &system)?;
+        let list = if let Faults::List(list) = &test.spec.faults { Some(list.clone()) } else { None };
+        let given = results::variant(list, test.spec.seed.map(|seed| seed.to_string()));
         let seed = test.spec.seed.unwrap_or_else(random_seed);
         let (spec, rng) = (swarm::draw(test.spec, &system, seed), Rng::new(seed));
         let nodes = faults::number_of_nodes(&spec, &rng);
@@ -107,7 +119,7 @@ impl Assembly {
             None => workload,
         };
         test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
-        Ok(Assembly { test, system, seed, nodes, spares, concurrency, bug, workload, level })
+        Ok(Assembly { test, given, system, seed, nodes, spares, concurrency, bug, workload, level })
     }
 
     /// Creates the cluster, with its files in `home`, and plans the faults.

@@ -31,6 +31,7 @@ impl PreparedTest {
             argv: passwords::hide(&std::env::args().collect::<Vec<_>>()),
             reproduce,
             spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
+            given: Some(self.assembly.given.clone()),
             started: self.started.clone(),
             system: system.name().to_owned(),
             target: spec.on.name().to_owned(),

@@ -4,6 +4,7 @@ mod assembly;
 mod branch_points;
 pub(crate) mod deployment;
 mod description;
+mod executor;
 pub(crate) mod extension;
 mod machine;
 mod main_loop;
@@ -17,6 +18,7 @@ pub(crate) mod trial;
 pub(crate) mod warden;
 
 pub use assembly::Simulated;
+pub(crate) use executor::Executor;
 pub use main_loop::{EndReason, Run, RunConfig, RunSummary};
 pub use prepared::PreparedTest;
 pub use result::{Reporter, RunResult, Silent};

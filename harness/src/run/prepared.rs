@@ -85,20 +85,6 @@ impl PreparedTest {
         &self.assembly.test.spec
     }
 
-    /// Makes the run measure how much the nodes send to each other and how often they sync files to disk.
-    #[must_use]
-    pub(crate) fn measuring_resources(mut self) -> PreparedTest {
-        self.deployed.cluster.measure_resources();
-        self
-    }
-
-    /// Makes the run one of many, most of which are deleted: it leaves the links `latest` as they are, and an interrupted virtual
-    /// machine is discarded.
-    #[must_use]
-    pub(crate) fn unlinked(self) -> PreparedTest {
-        PreparedTest { becomes_latest: false, ..self }
-    }
-
     /// Makes the run treat faults without effect as the recorded run did. If it `is_exact`, it fails if its virtual machine
     /// differs from the recorded one.
     #[must_use]
@@ -110,7 +96,7 @@ impl PreparedTest {
         PreparedTest { recorded_machine: recorded.vm.clone().filter(|_| is_exact), ..self }
     }
 
-    /// Makes the links `latest` point to this run, unless it is [`PreparedTest::unlinked`].
+    /// Makes the links `latest` point to this run, unless it is one of many.
     pub(super) fn link_latest(&self, reporter: &mut dyn Reporter) {
         if self.becomes_latest
             && let Err(error) = self.run_directory.link_latest()

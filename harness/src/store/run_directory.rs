@@ -28,6 +28,9 @@ pub struct TestFile {
     /// The same as a value, for [`TestFile::spec`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) spec: Option<serde_json::Value>,
+    /// The faults and the seed, as far as the user has given them, such as `, seed 7`; `None` in runs of older versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) given: Option<String>,
     /// The start time in the local time zone, such as `20260314T092653.589`.
     pub started: String,
     /// The name of the system under test.

@@ -10,7 +10,7 @@ use crate::cli::args::{CompareArgs, TestArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::terminal::signals;
-use crate::run::{RunResult, Silent, Test};
+use crate::run::{Executor, RunResult, Test};
 use crate::spec::command::quote_for_shell;
 use crate::spec::passwords;
 use crate::spec::{Faults, TestSpec, setup};
@@ -82,7 +82,7 @@ pub fn compare(args: &CompareArgs) -> Exit {
         Ok(stop) => stop,
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
-    let run = |spec| Test::from(spec).prepare()?.measuring_resources().unlinked().run(&mut Silent, &stop);
+    let run = |spec: TestSpec| Executor { measures_resources: true, ..Executor::new(&stop) }.execute(spec);
     let (mut comparison, mut exit) = (Comparison { options, systems: Vec::new() }, Exit::Valid);
     for (system, runs) in tests {
         let (measured, ended) = measure_system(&system, runs, &stop, run);
@@ -390,8 +390,7 @@ mod tests {
             if seed == Some(1) {
                 return Err(failure);
             }
-            let mut result =
-                Test::from(args).prepare()?.unlinked().run(&mut Silent, &AtomicBool::new(false))?;
+            let mut result = Executor::new(&AtomicBool::new(false)).execute(args)?;
             result.failure = Some(failure).filter(|_| seed != Some(4));
             if seed == Some(2) {
                 // The last event is the end of the run.

@@ -8,7 +8,7 @@ use super::exit::Exit;
 use super::recorded::run::RecordedRun;
 use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
-use crate::run::{PreparedTest, Silent, Test, extension};
+use crate::run::{Executor, PreparedTest, Silent, Test, extension};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{Branch, Faults, Operations, Target, TestSpec};
 use checkers::Verdict;
@@ -144,9 +144,10 @@ fn explore(args: &ReplayArgs, run: &RecordedRun, at: Time, count: u32) -> Result
     let at = at.since(Time::ZERO);
     let (repeated, stop) = (repeated(args, run)?, signals::stop_flag()?);
     let name = |number: u32| format!("branch {number}");
+    let executor = Executor { recorded: Some((&run.test, !args.inexact)), ..Executor::new(&stop) };
     let branches = RepeatedRuns::of(count, false, &stop, name, |number| {
         let branch = [&run.spec.branch[..], &[Branch { at, seed: u64::from(number) }]].concat();
-        prepared(args, run, &TestSpec { branch, ..repeated.clone() })?.unlinked().run(&mut Silent, &stop)
+        executor.execute(TestSpec { branch, ..repeated.clone() })
     });
     terminal::print(&summary(&branches));
     Ok(branches.exit)

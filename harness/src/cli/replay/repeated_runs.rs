@@ -119,7 +119,7 @@ impl RepeatedRuns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::{Silent, Test};
+    use crate::run::Executor;
     use std::path::Path;
 
     /// The options of a valid run.
@@ -130,10 +130,7 @@ mod tests {
     fn simulate(options: &str, store: &Path) -> Result<RunResult, HarnessError> {
         let words = ["raft", "--on", "sim", "--store", store.to_str().unwrap()];
         let words: Vec<_> = words.into_iter().chain(options.split_whitespace()).collect();
-        Test::from(crate::cli::spec_of_words(&words))
-            .prepare()?
-            .unlinked()
-            .run(&mut Silent, &AtomicBool::new(false))
+        Executor::new(&AtomicBool::new(false)).execute(crate::cli::spec_of_words(&words))
     }
 
     #[test]

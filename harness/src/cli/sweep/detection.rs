@@ -1,6 +1,6 @@
 //! How many seeds it took until each known bug was found.
 
-use super::results::{TestLine, bug_and_others, combination, seed};
+use super::results::{TestLine, bug_and_others, combination};
 use crate::spec::command::quote_for_shell;
 use protocols::Bug;
 use std::collections::BTreeMap;
@@ -44,21 +44,20 @@ pub fn table(results: &[TestLine]) -> String {
 /// Returns the searches by the place of the bug in the catalogue, its name, and the other options of the test.
 fn searches(results: &[TestLine]) -> BTreeMap<(usize, String, String), Search> {
     let mut lines: Vec<(u64, &TestLine)> =
-        results.iter().filter_map(|line| Some((seed(&line.test)?, line))).collect();
+        results.iter().filter_map(|line| Some((line.subject.seed?, line))).collect();
     lines.sort_by_key(|(seed, _)| *seed);
     let mut searches: BTreeMap<_, Search> = BTreeMap::new();
     for (_, line) in lines {
-        let Some((bug, options)) = bug_and_options(&line.test) else { continue };
+        let Some(bug) = line.subject.bug.clone() else { continue };
         let place = Bug::ALL.iter().position(|known| known.name() == bug).unwrap_or(usize::MAX);
-        searches.entry((place, bug, options)).or_default().add(line);
+        searches.entry((place, bug, label(&line.test))).or_default().add(line);
     }
     searches
 }
 
-/// Returns the bug that is enabled in a test, and the system with the options that are no default of sweeps.
-fn bug_and_options(test: &[String]) -> Option<(String, String)> {
-    let (bug, arguments) = bug_and_others(combination(test));
-    let (mut words, mut others) = (arguments.into_iter().skip(1), Vec::new());
+/// Returns how the table calls a test: by the user's own words for it, without the bug and the defaults of sweeps.
+fn label(test: &[String]) -> String {
+    let (mut words, mut others) = (bug_and_others(combination(test)).1.into_iter().skip(1), Vec::new());
     while let Some(word) = words.next() {
         if word == "--on" {
             words.next();
@@ -66,7 +65,7 @@ fn bug_and_options(test: &[String]) -> Option<(String, String)> {
             others.push(word);
         }
     }
-    Some((bug?, quote_for_shell(&others)))
+    quote_for_shell(&others)
 }
 
 impl Search {
@@ -112,15 +111,8 @@ mod tests {
     use super::*;
 
     fn line(bug: &str, seed: u32, verdict: &str) -> TestLine {
-        TestLine {
-            test: ["test", "raft", "--on", "sim", "--bug", bug, "--swarm", "--seed", &seed.to_string()]
-                .map(str::to_owned)
-                .to_vec(),
-            verdict: verdict.to_owned(),
-            what: format!("linearizable: {seed}"),
-            run: None,
-            seconds: 0.1,
-        }
+        let test = ["test", "raft", "--on", "sim", "--bug", bug, "--swarm", "--seed", &seed.to_string()];
+        TestLine::of(test.map(str::to_owned).to_vec(), verdict, &format!("linearizable: {seed}"))
     }
 
     #[test]

@@ -4,8 +4,8 @@
 //! error.
 
 mod detection;
-mod executor;
 pub mod kept_runs;
+mod one_test;
 mod plan;
 mod results;
 
@@ -21,9 +21,9 @@ use crate::spec::{TestSpec, passwords};
 use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
 use cluster::HarnessError;
-use executor::Ended;
+use one_test::Ended;
 use plan::SweepPlan;
-use results::{ResultsFile, TestLine};
+use results::{ResultsFile, Subject, TestLine};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -349,11 +349,12 @@ impl Sweep {
             (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
         let spec =
             TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone()? };
-        let Ended { verdict, reason, error, run } = executor::execute(&spec, stop)?;
+        let Ended { verdict, reason, error, run } = one_test::execute(&spec, stop)?;
         // Advice follows on other lines.
         let error = error.and_then(|error| error.lines().next().map(str::to_owned));
         Ok(TestLine {
             test: passwords::hide(test),
+            subject: Subject { system: spec.system, bug: spec.bug, seed: spec.seed },
             verdict: verdict.map_or_else(|| "error".to_owned(), |verdict| verdict.to_string()),
             what: if verdict.is_some() { reason } else { error }.unwrap_or_default(),
             run,
@@ -434,7 +435,7 @@ mod tests {
             let directory = create(store.path(), "20260314T092653.589", &plan(0, 1)).unwrap();
             let test = plan(0, 1).tests().unwrap().swap_remove(0);
             let (verdict, what) = (verdict.to_owned(), String::new());
-            let line = TestLine { test, verdict, what, run: None, seconds: 0.1 };
+            let line = TestLine::of(test, &verdict, &what);
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
             directory
         };
@@ -452,12 +453,9 @@ mod tests {
 
     #[test]
     fn an_anomaly_that_real_processes_had_too_is_shrunk_in_the_simulator() {
-        let line = |target: &str| TestLine {
-            test: ["test", "raft", "--on", target, "--seed", "1"].map(str::to_owned).to_vec(),
-            verdict: "invalid".to_owned(),
-            what: "linearizable: stale read".to_owned(),
-            run: None,
-            seconds: 0.1,
+        let line = |target: &str| {
+            let test = ["test", "raft", "--on", target, "--seed", "1"].map(str::to_owned).to_vec();
+            TestLine::of(test, "invalid", "linearizable: stale read")
         };
         let results = [line("local"), line("sim")];
         let simulated = BTreeSet::from([results::combination(&results[1].test).to_vec()]);
@@ -474,7 +472,7 @@ mod tests {
         let add = |number: usize, verdict: &str| {
             let test = plan(0, 1).tests().unwrap().swap_remove(number);
             let (verdict, what) = (verdict.to_owned(), String::new());
-            let line = TestLine { test, verdict, what, run: None, seconds: 0.1 };
+            let line = TestLine::of(test, &verdict, &what);
             ResultsFile::open(&directory).unwrap().add(&line).unwrap();
         };
         let left = || {

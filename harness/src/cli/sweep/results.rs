@@ -15,6 +15,9 @@ use std::path::{Path, PathBuf};
 pub struct TestLine {
     /// The arguments of the test, without passwords.
     pub test: Vec<String>,
+    /// What was tested.
+    #[serde(flatten)]
+    pub subject: Subject,
     /// The verdict of the test: `valid`, `invalid` or `unknown`; `error` if there is none.
     pub verdict: String,
     /// The checker and the first anomaly, or why there is no verdict.
@@ -25,7 +28,36 @@ pub struct TestLine {
     pub seconds: f64,
 }
 
+/// What a test has tested.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Subject {
+    /// The system under test; empty in the files of older versions.
+    pub system: String,
+    /// The known bug that was enabled in it.
+    pub bug: Option<String>,
+    /// The seed.
+    pub seed: Option<u64>,
+}
+
+impl Subject {
+    /// Returns the subject of a result of an older version, which recorded only the arguments.
+    fn of_arguments(test: &[String]) -> Subject {
+        Subject {
+            system: test.get(1).cloned().unwrap_or_default(),
+            bug: bug_and_others(test).0,
+            seed: seed(test),
+        }
+    }
+}
+
 impl TestLine {
+    #[cfg(test)]
+    pub fn of(test: Vec<String>, verdict: &str, what: &str) -> TestLine {
+        let (subject, verdict, what) = (Subject::of_arguments(&test), verdict.to_owned(), what.to_owned());
+        TestLine { test, subject, verdict, what, run: None, seconds: 0.1 }
+    }
+
     /// Returns the exit code for the test.
     pub fn exit(&self) -> Exit {
         match self.verdict.as_str() {
@@ -123,7 +155,12 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
         }
     }
     let mut results = without_repeated_errors(lines);
-    results.iter_mut().for_each(|line| line.run = line.run.take().map(|run| found_in(sweep, run)));
+    for line in &mut results {
+        line.run = line.run.take().map(|run| found_in(sweep, run));
+        if line.subject.system.is_empty() {
+            line.subject = Subject::of_arguments(&line.test);
+        }
+    }
     Ok(results)
 }
 
@@ -192,8 +229,8 @@ pub fn exit(results: &[TestLine]) -> Exit {
 pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
     let mut groups: BTreeMap<(&str, String), Vec<&TestLine>> = BTreeMap::new();
     for line in results.iter().filter(|line| line.verdict != "valid") {
-        let bug = bug_and_others(&line.test).0.map(|bug| format!(" with {bug}")).unwrap_or_default();
-        let system = line.test.get(1).map_or("", String::as_str);
+        let Subject { system, bug, .. } = &line.subject;
+        let bug = bug.as_ref().map(|bug| format!(" with {bug}")).unwrap_or_default();
         groups.entry((&line.verdict, format!("{system}{bug}: {}", line.what))).or_default().push(line);
     }
     let mut groups: Vec<_> = groups
@@ -244,7 +281,7 @@ mod tests {
 
     fn line(seed: u32, verdict: &str, what: &str) -> TestLine {
         let test = ["test", "raft", "--bug", "b", "--seed", &seed.to_string()].map(str::to_owned).to_vec();
-        TestLine { test, verdict: verdict.to_owned(), what: what.to_owned(), run: None, seconds: 0.1 }
+        TestLine::of(test, verdict, what)
     }
 
     #[test]
@@ -265,11 +302,13 @@ mod tests {
     }
 
     #[test]
-    fn anomalies_with_a_bug_have_a_group_of_their_own() {
+    fn anomalies_with_a_bug_have_a_group_of_their_own_also_in_files_of_older_versions() {
+        let sweep = tempfile::tempdir().unwrap();
         for bug in [&["--bug", "b"][..], &["--bug=b"], &["--flaw", "b"], &["--flaw=b"]] {
             let words = [&["test", "raft"][..], bug, &["--seed", "1"]].concat();
-            let test = words.into_iter().map(str::to_owned).collect();
-            let results = [TestLine { test, ..line(1, "invalid", "linearizable: stale read") }];
+            let line = serde_json::json!({"test": words, "verdict": "invalid", "what": "linearizable: stale read", "run": null, "seconds": 1});
+            fs::write(sweep.path().join(FILE), line.to_string()).unwrap();
+            let results = read(sweep.path()).unwrap();
             assert_eq!(groups(&results)[0].0, "invalid  raft with b: linearizable: stale read");
         }
     }

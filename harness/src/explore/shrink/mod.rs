@@ -11,7 +11,7 @@ mod found_anomaly;
 mod minimize;
 
 use crate::check::analyze::Analysis;
-use crate::run::{Reporter, RunResult, Silent, Test, extension};
+use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
 use crate::spec::{Faults, Input, Operations, Target, TestSpec};
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::TestFile;
@@ -352,9 +352,7 @@ impl Search {
         self.runs += 1;
         let ((operations, faults), runs) = (candidate.size(), self.runs);
         (self.status)(&format!("run {runs}: trying {operations} operations, {faults} faults"));
-        // Most of these runs are deleted, so `latest` must not point to them.
-        let result =
-            self.test(&candidate).prepare().and_then(|test| test.unlinked().run(&mut Silent, &self.stop));
+        let result = Executor::new(&self.stop).execute(self.test(&candidate));
         // A signal ends runs in virtual machines with an error.
         if !self.is_interrupted() {
             self.last_error = result.as_ref().err().cloned();

@@ -4,13 +4,12 @@
 //! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
 
 use crate::cli::terminal::{self, signals};
-use crate::run::{Simulated, Test, program};
+use crate::run::{Executor, Simulated, Test, program};
 use crate::spec::{TestSpec, command, passwords};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
 use std::fs;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,7 +42,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     match simulated {
         // No process repeats the test after Ctrl-C, so what it has recorded is kept.
         Some((test, run)) if is_stopped && run.verdict == Verdict::Invalid => return keep(&test, &run),
-        Some((_, run)) if run.verdict == Verdict::Valid && run.failure.is_none() => return Ok(valid),
+        Some((_, run)) if run.has_passed() => return Ok(valid),
         _ if is_stopped => return Ok(Ended::default()),
         _ => {}
     }
@@ -55,13 +54,10 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     Ok(valid)
 }
 
-/// Runs a test in this process, if it is a simulated one. Returns `None` for others, and after an error or a panic: a process
-/// that repeats the test finds out why.
+/// Runs a test in this process, if it is a simulated one.
 fn simulate(spec: &TestSpec) -> Option<(Test, Simulated)> {
     let test = Test::from(spec.on.is_sim().then(|| spec.clone().with_files_read())?.ok()?);
-    let stop = signals::stop_flag().ok()?;
-    let result = catch_unwind(AssertUnwindSafe(|| test.simulate(&stop))).ok()?.ok()?;
-    Some((test, result))
+    Executor::new(&*signals::stop_flag().ok()?).preview(&test).map(|run| (test, run))
 }
 
 /// Writes a simulated run into a run directory.

@@ -1,0 +1,49 @@
+//! Executes the many runs of a search: those of sweeps, comparisons, branches and of shrinking.
+
+use super::{RunResult, Silent, Simulated, Test};
+use crate::store::run_directory::TestFile;
+use cluster::HarnessError;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
+
+/// Runs tests silently. Most of their runs are deleted, so the links `latest` stay as they are, and a virtual machine that is
+/// interrupted is discarded.
+#[derive(Clone, Copy)]
+pub struct Executor<'e> {
+    /// Ends a run early.
+    pub stop: &'e AtomicBool,
+    /// Whether runs measure how much the nodes send to each other and how often they sync files to disk.
+    pub measures_resources: bool,
+    /// The run that they repeat, and whether a virtual machine must be the recorded one.
+    pub recorded: Option<(&'e TestFile, bool)>,
+}
+
+impl<'e> Executor<'e> {
+    pub fn new(stop: &'e AtomicBool) -> Executor<'e> {
+        Executor { stop, measures_resources: false, recorded: None }
+    }
+
+    /// Runs a test whose target is resolved, and checks its history. The results are not yet written.
+    ///
+    /// # Errors
+    /// If the test is invalid, or the harness failed before there was anything to check.
+    pub fn execute(&self, test: impl Into<Test>) -> Result<RunResult, HarnessError> {
+        let mut prepared = test.into().prepare()?;
+        prepared.becomes_latest = false;
+        if self.measures_resources {
+            prepared.deployed.cluster.measure_resources();
+        }
+        match self.recorded {
+            Some((recorded, is_exact)) => prepared.repeating(recorded, is_exact),
+            None => prepared,
+        }
+        .run(&mut Silent, self.stop)
+    }
+
+    /// Runs a simulated test without files, which takes a fraction of the time. Returns `None` for other targets, and after an
+    /// error or a panic: a run with files finds out why.
+    pub fn preview(&self, test: &Test) -> Option<Simulated> {
+        let simulate = || catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))).ok()?.ok();
+        test.spec.on.is_sim().then(simulate)?
+    }
+}
