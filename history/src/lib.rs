@@ -50,6 +50,7 @@ pub use model::ids::{CallId, Key, NodeId, ProcessId, Value};
 pub use model::members::{Membership, MembershipChange};
 pub use model::message_kind::MessageKind;
 pub use model::outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};
+pub use model::own;
 pub use model::sequence::Sequence;
 pub use model::time::Time;
 pub use naming::EventNumber;

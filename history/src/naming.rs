@@ -4,7 +4,7 @@
 //! operations up in their own file, by its numbers and names. While [`within`] runs, everything that is displayed on its
 //! thread uses those. Threads that it starts do not inherit them: pass them on with [`current`] and [`within`].
 
-use crate::{Key, ProcessId, Value};
+use crate::{Key, NodeId, ProcessId, Value};
 use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
@@ -20,6 +20,40 @@ pub trait DisplayNames: Send + Sync {
     fn process(&self, process: ProcessId) -> Option<&str>;
     /// Returns the displayed number of the event with this index in the history.
     fn event(&self, index: usize) -> u64;
+    /// Returns the name of a node; `None` to display its number.
+    fn node(&self, _: NodeId) -> Option<&str> {
+        None
+    }
+}
+
+/// The names of nodes, in the order of their numbers, beside the names that were in use before.
+struct NodeNames(Vec<String>, Option<Arc<dyn DisplayNames>>);
+
+impl DisplayNames for NodeNames {
+    fn key(&self, key: Key) -> Option<&str> {
+        self.1.as_ref()?.key(key)
+    }
+
+    fn value(&self, value: Value) -> Option<&str> {
+        self.1.as_ref()?.value(value)
+    }
+
+    fn process(&self, process: ProcessId) -> Option<&str> {
+        self.1.as_ref()?.process(process)
+    }
+
+    fn event(&self, index: usize) -> u64 {
+        self.1.as_ref().map_or(index as u64, |others| others.event(index))
+    }
+
+    fn node(&self, node: NodeId) -> Option<&str> {
+        self.0.get(usize::from(node.0).checked_sub(1)?).map(String::as_str)
+    }
+}
+
+/// Runs `work` and returns its result. Meanwhile nodes are displayed on this thread by `names`, of which the first is that of `n1`.
+pub fn with_nodes<R>(names: &[String], work: impl FnOnce() -> R) -> R {
+    if names.is_empty() { work() } else { within(Some(Arc::new(NodeNames(names.to_vec(), current()))), work) }
 }
 
 thread_local! {

@@ -25,6 +25,7 @@ mod main_phase;
 mod mix;
 mod monotonic;
 mod multi_register;
+pub mod own;
 mod queue;
 mod register;
 mod rw;

@@ -17,7 +17,7 @@
 use crate::run::faults::{FaultSpan, expected_exits, fault_spans};
 use crate::run::quiet_failures;
 use crate::{Budget, Checker, Report};
-use history::{CallKind, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
+use history::{Call, CallKind, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many calls must succeed in the main phase, in which clients operate while faults are injected. With fewer,
@@ -41,11 +41,12 @@ pub struct Coverage {
 /// What to do if operations fail after the last fault.
 const NOT_RECOVERED: &str = " (the system did not recover: see the nodes' logs, and limit --nemesis to what it tolerates with this number of nodes)";
 
-/// Describes how most operations that did not succeed ended, of this kind or of any; `None` if all succeeded.
-fn commonest_failure(history: &History, kind: Option<CallKind>) -> Option<String> {
+const ENDED_EARLY: &str = "the run ended early (let it finish)";
+
+/// Describes how most of the `selected` operations that did not succeed ended; `None` if all succeeded.
+fn commonest_failure(history: &History, selected: impl Fn(&Call) -> bool) -> Option<String> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for op in history.ops().filter(|op| !op.outcome.is_ok() && kind.is_none_or(|kind| kind == op.call.kind()))
-    {
+    for op in history.ops().filter(|op| !op.outcome.is_ok() && selected(op.call)) {
         *counts.entry(op.outcome.to_string().chars().take(200).collect()).or_default() += 1;
     }
     let (failure, count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
@@ -183,7 +184,9 @@ impl Coverage {
             unknown_reasons
                 .push(format!("all {} nodes were down and were not started again", summary.nodes.len()));
         }
-        let remedy = |kind: Option<CallKind>| match commonest_failure(history, kind) {
+        let remedy = |kind: Option<CallKind>| match commonest_failure(history, |call| {
+            kind.is_none_or(|kind| kind == call.kind())
+        }) {
             Some(failure) => {
                 format!(" ({failure}: see the nodes' logs, and try `tribunal doctor` with the system)")
             }
@@ -202,6 +205,12 @@ impl Coverage {
                 if summary.count(Phase::Main) < MIN_SUCCESSES { String::new() } else { remedy(Some(*kind)) };
             unknown_reasons.push(format!("no {kind} operation succeeded{remedy}"));
         }
+        self.check_faults(summary, &mut unknown_reasons);
+        self.check_final_phase(summary, &mut unknown_reasons);
+        unknown_reasons
+    }
+
+    fn check_faults(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
         for kind in
             self.planned.iter().filter(|kind| summary.faults.get(kind).is_none_or(|made| made[0] == 0))
         {
@@ -213,14 +222,12 @@ impl Coverage {
             });
             unknown_reasons.push(format!("{kind} was planned, but never confirmed to be in force ({why})"));
         }
-        self.check_final_phase(summary, &mut unknown_reasons);
-        unknown_reasons
     }
 
     fn check_final_phase(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
         let failed: Vec<_> = summary.final_keys.iter().filter(|(_, succeeded)| !**succeeded).collect();
         if !summary.phases.contains(&Phase::Done) {
-            unknown_reasons.push("the run ended early (let it finish)".to_owned());
+            unknown_reasons.push(ENDED_EARLY.to_owned());
         } else if !summary.phases.contains(&Phase::Final) {
             unknown_reasons.push("there was no final phase, so the final state was not read".to_owned());
         } else if summary.count(Phase::Final) == 0 {
@@ -234,6 +241,52 @@ impl Coverage {
                 summary.final_keys.len()
             ));
         }
+    }
+}
+
+/// The coverage of a run without operations, in which a program of the user works with the system: only its faults count.
+#[derive(Debug, Clone)]
+pub struct FaultCoverage(pub Coverage);
+
+impl Checker for FaultCoverage {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        let (summary, mut reasons) = (Summary::of(history), Vec::new());
+        self.0.check_faults(&summary, &mut reasons);
+        reasons.extend((!summary.phases.contains(&Phase::Done)).then(|| ENDED_EARLY.to_owned()));
+        let made: usize = summary.faults.values().map(|made| made[0]).sum();
+        let reasons = (!reasons.is_empty()).then(|| reasons.join("; "));
+        Report::conclude(self.name(), Vec::new(), reasons, format!("{made} faults"))
+    }
+}
+
+/// Checks that each of these operations of the user ([`Call::own`]) has succeeded at least once. Returns unknown if not.
+#[derive(Debug, Clone)]
+pub struct EachSucceeds(pub Vec<String>);
+
+impl Checker for EachSucceeds {
+    fn name(&self) -> &'static str {
+        "operations"
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        let name = |call: &Call| call.own_text().map(|(name, _)| name);
+        let mut successes: BTreeMap<String, usize> = self.0.iter().map(|name| (name.clone(), 0)).collect();
+        for name in history.ops().filter(|op| op.outcome.is_ok()).filter_map(|op| name(op.call)) {
+            *successes.entry(name).or_default() += 1;
+        }
+        let reason = successes.iter().find(|(_, count)| **count == 0).map(|(missing, _)| {
+            let failure = commonest_failure(history, |call| name(call).as_ref() == Some(missing));
+            format!(
+                "no {missing} succeeded ({})",
+                failure.as_deref().unwrap_or("raise --time-limit or its weight")
+            )
+        });
+        let counts: Vec<String> = successes.iter().map(|(name, count)| format!("{count} {name}")).collect();
+        Report::conclude(self.name(), Vec::new(), reason, format!("successes: {}", counts.join(", ")))
     }
 }
 

@@ -156,6 +156,9 @@ pub enum Call {
     },
     /// Selects the logs (partitions in Kafka) from which the client's later polls read. They read from the offset that
     /// the client's consumer group committed last.
+    ///
+    /// This variant also carries the operations that a user defines ([`Call::own`]).
+    #[serde(alias = "own", deserialize_with = "super::own::read_call")]
     Assign {
         /// The keys of the logs.
         keys: Vec<Key>,
@@ -404,6 +407,9 @@ impl fmt::Display for Mop {
 
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((name, arguments)) = self.own_text() {
+            return if arguments == "{}" { f.write_str(&name) } else { write!(f, "{name} {arguments}") };
+        }
         let kind = self.kind();
         match self {
             Call::Cas { key, expected: Some(expected), new } => write!(f, "cas {key} {expected}→{new}"),

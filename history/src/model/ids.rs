@@ -57,7 +57,7 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}", self.0)
+        write_name(f, |names| names.node(*self)).unwrap_or_else(|| write!(f, "n{}", self.0))
     }
 }
 

@@ -11,5 +11,6 @@ pub(crate) mod ids;
 pub(crate) mod members;
 pub(crate) mod message_kind;
 pub(crate) mod outcome;
+pub mod own;
 pub(crate) mod sequence;
 pub(crate) mod time;

@@ -43,6 +43,9 @@ pub enum Reply {
     /// The leader and its term; `None` if the node reports no leader.
     Leader(Option<(NodeId, u64)>),
     /// The changes of a watched register: the revision and the new value of each.
+    ///
+    /// This variant also carries the results of operations that a user defines ([`Reply::own`]).
+    #[serde(alias = "own", deserialize_with = "super::own::read_reply")]
     Changes(Vec<(u64, Value)>),
     /// The result of each micro-operation, in order.
     Txn(Vec<MopResult>),
@@ -174,6 +177,9 @@ fn listed<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
 
 impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(text) = self.own_text() {
+            return f.write_str(&text);
+        }
         let text = match self {
             Reply::Done => "done".to_owned(),
             Reply::Read(value) => value_or_nil(*value),

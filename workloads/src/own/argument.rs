@@ -1,0 +1,79 @@
+//! How an argument of an operation of the user gets its value.
+
+use serde_json::Value as Json;
+
+/// The size of the longest text, which leaves room in a line of a history for a result of the same size.
+const MAX_BYTES: i64 = 8 << 20;
+
+const KINDS: &str = "use \"key\", \"unique\", a list of choices, { min = 1, max = 9 }, { bytes = 100 }, { from = \"OPERATION\" }, \
+                     or { value = … } for a constant";
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Argument {
+    /// One of the few numbers that all clients use at a time.
+    Key,
+    /// A number that never occurs again.
+    Unique,
+    /// A number from the first to the second.
+    Range(i64, i64),
+    Choice(Vec<Json>),
+    /// A text of this many letters.
+    Bytes(usize),
+    /// An argument or a field of the result of a recent success of another operation.
+    From {
+        operation: String,
+        field: String,
+    },
+    Constant(Json),
+}
+
+/// Reads a whole number, which may also be written as `3.0` or `"3"`.
+pub fn whole(json: &Json) -> Option<i64> {
+    let of_text = || i64::try_from(history::typed::whole_number(json.as_str()?)?).ok();
+    json.as_i64().or_else(|| history::typed::whole_float(json.as_f64()?)).or_else(of_text)
+}
+
+impl Argument {
+    /// Reads the description of the argument with this name.
+    pub fn new(name: &str, written: &Json) -> Result<Argument, String> {
+        let fields = match written {
+            Json::Object(fields) => fields,
+            Json::Array(choices) if choices.is_empty() => {
+                return Err("the list of choices is empty".to_owned());
+            }
+            Json::Array(choices) => return Ok(Argument::Choice(choices.clone())),
+            Json::String(word) => {
+                return match history::typed::name(word).as_str() {
+                    "key" => Ok(Argument::Key),
+                    "unique" => Ok(Argument::Unique),
+                    _ => Err(KINDS.to_owned()),
+                };
+            }
+            constant => return Ok(Argument::Constant(constant.clone())),
+        };
+        let number =
+            |key: &str| whole(&written[key]).ok_or_else(|| format!("`{key}` must be a whole number"));
+        let text = |key: &str| {
+            written[key].as_str().map(str::to_owned).ok_or_else(|| format!("`{key}` must be a name"))
+        };
+        let mut keys: Vec<&str> = fields.keys().map(String::as_str).collect();
+        keys.sort_unstable();
+        match keys[..] {
+            ["value"] => Ok(Argument::Constant(written["value"].clone())),
+            ["max", "min"] if number("min")? > number("max")? => Err("`min` is above `max`".to_owned()),
+            ["max", "min"] => Ok(Argument::Range(number("min")?, number("max")?)),
+            ["bytes"] => match number("bytes")? {
+                bytes @ 0..=MAX_BYTES => Ok(Argument::Bytes(bytes as usize)),
+                _ => Err(format!("use at most {MAX_BYTES} bytes")),
+            },
+            ["from"] => Ok(Argument::From { operation: text("from")?, field: name.to_owned() }),
+            ["field", "from"] => Ok(Argument::From { operation: text("from")?, field: text("field")? }),
+            _ => Err(KINDS.to_owned()),
+        }
+    }
+
+    /// Returns whether the final phase can use all its values.
+    pub fn fits_final_phase(&self) -> bool {
+        matches!(self, Argument::Key | Argument::Constant(_))
+    }
+}

@@ -1,0 +1,180 @@
+//! The generators of a workload of the user.
+
+use super::argument::Argument;
+use super::{Operation, OwnWorkload};
+use crate::catalog::Generators;
+use crate::combinators::{UntilOk, until_ok};
+use crate::keys::{KeyUse, Keys};
+use crate::main_phase::{CallInputs, MainCalls, main_phase};
+use crate::{Context, Generator, GeneratorStep, Settings};
+use history::{Call, Event, Outcome, ProcessId, Rng};
+use serde_json::{Map, Value as Json};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+/// The number of successes of an operation from which later ones take arguments.
+const RECENT: usize = 64;
+/// Is added to keys and unique numbers of the final phase, so that they are new. The sum fits into 32 bits with a sign.
+const FINAL_OFFSET: i64 = 1_000_000_000;
+
+/// Returns the generators of the main and of the final phase.
+pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> Generators {
+    let usual = KeyUse {
+        count: workload.keys,
+        calls: workload.ops_per_key.unwrap_or(KeyUse::DEFAULT.calls),
+        ..KeyUse::DEFAULT
+    };
+    let generator = |offset, settings: &Settings, rng: &Rng| {
+        let sources = workload.operations.values().flat_map(Operation::sources);
+        let recent = sources.map(|name| (name.clone(), VecDeque::new())).collect();
+        let calls = OwnCalls { operations: workload.operations.clone(), recent, offset };
+        main_phase(calls, Keys::new(settings.key_use(usual)), settings, rng)
+    };
+    let finale: Box<dyn Generator> = match workload.finale.is_empty() {
+        true => {
+            let slow =
+                Settings { rate: Some(10.0), time_limit: Duration::from_secs(30), ops: None, ..*settings };
+            let calls = generator(FINAL_OFFSET, &slow, &rng.split("final"));
+            Box::new(UntilOneSucceeds { calls, has_begun: false, has_succeeded: false })
+        }
+        false => {
+            Box::new(FinalOperations { workload: workload.clone(), keys: BTreeSet::new(), running: None })
+        }
+    };
+    (generator(0, settings, rng), finale)
+}
+
+struct OwnCalls {
+    operations: BTreeMap<String, Operation>,
+    /// For each operation from which others take arguments: the arguments and the result of its last successes.
+    recent: BTreeMap<String, VecDeque<[Json; 2]>>,
+    offset: i64,
+}
+
+impl MainCalls for OwnCalls {
+    fn next_call(&mut self, inputs: &mut CallInputs<'_>) -> Option<(ProcessId, Call)> {
+        let is_possible =
+            |(_, it): &(&String, &Operation)| it.sources().all(|name| !self.recent[name].is_empty());
+        let mut possible = self.operations.iter().filter(is_possible);
+        let total: u64 = possible.clone().map(|(_, operation)| u64::from(operation.weight)).sum();
+        let mut left = inputs.rng.below(total.max(1));
+        let (name, operation) = possible.find(|(_, operation)| {
+            let is_chosen = left < u64::from(operation.weight);
+            left = left.saturating_sub(u64::from(operation.weight));
+            is_chosen
+        })?;
+        // Arguments from one operation are those of the same call.
+        let earlier = inputs.rng.bits() as usize;
+        let draw =
+            |(name, argument): (&String, &Argument)| (name.clone(), self.draw(argument, earlier, inputs));
+        let arguments: Map<String, Json> = operation.arguments.iter().map(draw).collect();
+        Some((inputs.free_process(), Call::own(name, &arguments.into())))
+    }
+
+    fn completed(&mut self, _: ProcessId, call: &Call, outcome: &Outcome) {
+        if let (false, Outcome::Ok(reply)) = (self.recent.is_empty(), outcome)
+            && let Some(call) = call.as_own()
+            && let Some(recent) = self.recent.get_mut(&call.name)
+        {
+            recent.truncate(RECENT - 1);
+            recent.push_front([call.arguments, reply.as_own().unwrap_or_default()]);
+        }
+    }
+}
+
+impl OwnCalls {
+    fn draw(&self, argument: &Argument, earlier: usize, inputs: &mut CallInputs<'_>) -> Json {
+        match argument {
+            Argument::Key => Json::from(inputs.key().0.cast_signed() + self.offset),
+            Argument::Unique => Json::from(inputs.value().0 + self.offset),
+            Argument::Range(min, max) => Json::from(
+                min.saturating_add_unsigned(inputs.rng.below(max.abs_diff(*min).saturating_add(1))),
+            ),
+            Argument::Choice(choices) => inputs.rng.pick(choices).cloned().unwrap_or_default(),
+            Argument::Bytes(count) => {
+                let bytes = std::iter::repeat_with(|| inputs.rng.bits().to_le_bytes()).flatten().take(*count);
+                Json::String(bytes.map(|byte| char::from(b'a' + byte % 26)).collect())
+            }
+            Argument::From { operation, field } => {
+                let recent = &self.recent[operation];
+                let [arguments, result] = &recent[earlier % recent.len()];
+                // A result without such a field is passed whole.
+                arguments.get(field).or_else(|| result.get(field)).unwrap_or(result).clone()
+            }
+            Argument::Constant(value) => value.clone(),
+        }
+    }
+}
+
+/// The final phase of a workload that names no operations for it: shows that the system serves again.
+struct UntilOneSucceeds {
+    calls: Box<dyn Generator>,
+    /// Whether a call of this phase was made. Until then, results are those of the main phase.
+    has_begun: bool,
+    has_succeeded: bool,
+}
+
+impl Generator for UntilOneSucceeds {
+    fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
+        match (self.has_succeeded, context.free.len() as u32 == context.workers) {
+            (true, _) => GeneratorStep::Done,
+            // One call at a time, so that a success is one of this phase.
+            (false, false) => GeneratorStep::Wait(history::Time::NEVER),
+            (false, true) => {
+                self.has_begun = true;
+                self.calls.next(context)
+            }
+        }
+    }
+
+    fn observe(&mut self, event: &Event) {
+        if self.has_begun {
+            self.has_succeeded |= matches!(event, Event::Complete { outcome: Outcome::Ok(_), .. });
+            self.calls.observe(event);
+        }
+    }
+}
+
+/// Calls each operation of `final` until it succeeds; one with a key, for each key of the main phase.
+struct FinalOperations {
+    workload: OwnWorkload,
+    keys: BTreeSet<u64>,
+    running: Option<UntilOk>,
+}
+
+impl FinalOperations {
+    fn calls(&self) -> Vec<Call> {
+        let mut calls = Vec::new();
+        for name in &self.workload.finale {
+            let arguments = &self.workload.operations[name].arguments;
+            let has_key = arguments.values().any(|argument| *argument == Argument::Key);
+            for key in if has_key { self.keys.clone() } else { BTreeSet::from([0]) } {
+                let value = |(name, argument): (&String, &Argument)| match argument {
+                    Argument::Constant(value) => (name.clone(), value.clone()),
+                    _ => (name.clone(), Json::from(key)),
+                };
+                calls.push(Call::own(name, &Json::Object(arguments.iter().map(value).collect())));
+            }
+        }
+        calls
+    }
+}
+
+impl Generator for FinalOperations {
+    fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
+        let running = self.running.take().unwrap_or_else(|| until_ok(self.calls()));
+        self.running.insert(running).next(context)
+    }
+
+    fn observe(&mut self, event: &Event) {
+        if let Some(running) = &mut self.running {
+            running.observe(event);
+        } else if let Event::Invoke { call, .. } = event
+            && let Some(call) = call.as_own()
+            && let Some(operation) = self.workload.operations.get(&call.name)
+        {
+            let keys = operation.arguments.iter().filter(|(_, argument)| **argument == Argument::Key);
+            self.keys.extend(keys.filter_map(|(name, _)| call.arguments[name].as_u64()));
+        }
+    }
+}
