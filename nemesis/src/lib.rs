@@ -15,6 +15,7 @@ mod intent;
 mod plan;
 mod random;
 mod resolve;
+pub mod roles;
 mod selector;
 mod spec;
 mod typed_json;

@@ -118,7 +118,7 @@ impl FaultSpec {
     ///
     /// An item is a kind, then optionally `:` and a variant or selector, then optionally `@` and an event to wait
     /// for: `kill`, `partition:ring`, `pause:primaries`, `partition:mute:n1+n2`, `kill:loop@new-leader`. A variant of
-    /// `packets` can be limited to one kind of messages: `packets:loss=append`. Repeated items count once. A named kind that
+    /// `packets` can be limited to one kind of messages: `packets:loss=append`. `partition:n1/n2+n3` cuts only the links between two sides. Repeated items count once. A named kind that
     /// the cluster does not support is kept; the caller decides whether to go on without it.
     ///
     /// # Errors
@@ -197,6 +197,10 @@ impl FaultSpec {
             self.parameters.only = Some(kind.parse()?);
             return self.apply(variant);
         }
+        if let Some(sides) = word.split_once('/').filter(|_| self.kind == FaultKind::Partition) {
+            self.parameters.grudge = Some(grudge_between(sides)?);
+            return self.apply("grudge");
+        }
         if let Some((variant, _, _)) = FaultVariant::of(self.kind).find(|(_, name, _)| *name == word) {
             return match self.variant.replace(variant) {
                 None => Ok(()),
@@ -257,6 +261,25 @@ impl FaultSpec {
     }
 }
 
+/// Returns the grudge that cuts the links between two lists of nodes such as `n1+n2`.
+fn grudge_between((left, right): (&str, &str)) -> Result<BTreeMap<NodeId, Vec<NodeId>>, String> {
+    let side = |side: &str| side.split('+').map(str::parse).collect::<Result<BTreeSet<NodeId>, _>>();
+    let (left, right) = (side(left)?, side(right)?);
+    if !left.is_disjoint(&right) {
+        return Err("a node cannot be on both sides".to_owned());
+    }
+    let from = |senders: &BTreeSet<NodeId>, receiver: &NodeId| (*receiver, senders.iter().copied().collect());
+    Ok(left.iter().map(|node| from(&right, node)).chain(right.iter().map(|node| from(&left, node))).collect())
+}
+
+/// Returns a grudge as two lists of nodes, such as `n1/n2+n3`, if it cuts exactly the links between them.
+fn sides(grudge: &BTreeMap<NodeId, Vec<NodeId>>) -> Option<String> {
+    let right = grudge.values().next()?;
+    let [left, right] =
+        [grudge.get(right.first()?)?, right].map(|side| Selector::These(side.clone()).to_string());
+    (grudge_between((&left, &right)).ok()? == *grudge).then(|| format!("{left}/{right}"))
+}
+
 /// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no variants.
 pub(crate) fn variant_names(kind: FaultKind) -> Option<String> {
     let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).collect();
@@ -275,7 +298,10 @@ fn unknown_kind(name: &str, possible: &[FaultKind]) -> String {
 impl fmt::Display for FaultSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.kind.fmt(f)?;
-        self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?;
+        match self.parameters.grudge.as_ref().and_then(sides) {
+            Some(sides) => write!(f, ":{sides}")?,
+            None => self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?,
+        }
         self.parameters.only.iter().try_for_each(|only| write!(f, "={only}"))?;
         self.of.iter().try_for_each(|of| write!(f, ":{of}"))?;
         self.when.iter().try_for_each(|when| write!(f, "@{when}"))

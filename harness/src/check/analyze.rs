@@ -6,6 +6,7 @@ use crate::check::statistics::Statistics;
 use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
 use crate::store::run_directory::TestFile;
+use checkers::coverage::FaultCoverage;
 use checkers::{
     Availability, Budget, Checker, Coverage, Invariants, Report, UnexpectedExits, Verdict, check_all,
 };
@@ -192,10 +193,13 @@ pub(crate) fn reports(
         checkers.push(&Invariants);
     }
     checkers.push(&UnexpectedExits);
-    if spec.check_coverage {
-        checkers.push(&coverage);
+    let of_faults = FaultCoverage(coverage.clone());
+    if workload.name == workloads::own::NONE {
+        checkers.push(&of_faults);
+    } else {
+        checkers.extend(spec.check_coverage.then_some(&coverage as &dyn Checker));
+        checkers.push(&Availability);
     }
-    checkers.push(&Availability);
     check_all(&checkers, history, budget)
 }
 

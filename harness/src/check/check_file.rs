@@ -12,7 +12,7 @@ use checkers::{Budget, Checker, CheckerSet, Invariants, UnexpectedExits, Verdict
 use cluster::HarnessError;
 use history::formats::{Format, Interpreted, Mapping, Options, Reader, Scanned};
 use history::jsonl::{self, ReadError};
-use history::{History, Naming, Sequence, TimedEvent};
+use history::{Event, History, Naming, Sequence, TimedEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -149,6 +149,10 @@ fn read(
         admitted.map_err(|source| ReadError::Malformed { line, source })?;
         if index.is_multiple_of(1 << 14) {
             progress(index);
+        }
+        if matches!(&entry.event, Event::Invoke { call, .. } if call.is_own()) {
+            let why = "no model knows the operations of a definition; check the whole run directory, without --model";
+            return Err(ReadError::Garbled { line, why: why.to_owned() });
         }
         whole.observe(&entry.event);
         checker_set.observe(index, entry);

@@ -8,5 +8,6 @@ pub mod original_names;
 pub mod read_ahead;
 pub mod read_history;
 pub mod readings;
+pub(crate) mod rules;
 pub mod statistics;
 pub mod tally;

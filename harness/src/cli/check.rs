@@ -5,10 +5,11 @@ use crate::check::check_file::{self, CheckRequest, CheckedFile};
 use crate::check::extra_input;
 use crate::check::fault_results;
 use crate::check::read_history::{Unread, read_with, truncation_note};
-use crate::check::readings;
+use crate::check::{readings, rules};
 use crate::cli::args::CheckArgs;
 use crate::cli::args::mapping::MappingArgs;
 use crate::cli::exit::Exit;
+use crate::cli::recorded::checks_again;
 use crate::cli::terminal;
 use crate::cli::terminal::progress::ReadProgress;
 use crate::report::anomaly_plots;
@@ -16,8 +17,8 @@ use crate::report::page::ReportPage;
 use crate::report::{results, text};
 use crate::store::history_file::HistoryFile;
 use crate::store::run_directory::{RunDirectory, TestFile};
-use checkers::Verdict;
 use checkers::catalog::{self, ExtraInput, RequiredInput};
+use checkers::{Budget, Verdict};
 use cluster::HarnessError;
 use history::formats::{Mapping, Options};
 use history::{EventNumber, History, Naming};
@@ -29,10 +30,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit codes.
-pub fn check(args: &CheckArgs, mapping: &MappingArgs) -> Exit {
+pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let args = &match mapping.read() {
-        Ok(mapping) => Arguments { args, mapping },
+        Ok(mapping) => Arguments { args, mapping, trusted },
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
     warn_without_effect(args);
@@ -54,6 +55,8 @@ pub fn check(args: &CheckArgs, mapping: &MappingArgs) -> Exit {
 struct Arguments<'a> {
     args: &'a CheckArgs,
     mapping: Mapping,
+    /// Whether `--trust` was given.
+    trusted: bool,
 }
 
 impl Deref for Arguments<'_> {
@@ -143,7 +146,13 @@ fn check_run(
     scanned.warnings.iter().for_each(|warning| terminal::warn(warning));
     let naming = Arc::new(Naming { names: scanned.names, events: scanned.labels });
     naming.scope(|| {
-        let analysis = analyze::analyze_history(&history, spec, time, bytes);
+        let analysis = match source.run.as_ref().zip(test) {
+            Some((run, test)) => {
+                let own = checks_again::reports(run, test, &history, &Budget::new(time, bytes), args.trusted);
+                rules::analyze_with(own, test, spec, &history, &Budget::new(time, bytes))
+            }
+            None => analyze::analyze_history(&history, spec, time, bytes),
+        };
         let analysis = Analysis { torn, ..analysis.map_err(usage)? };
         if let (Some(run), Some(test)) = (&source.run, test)
             && *spec == CheckSpec::of(test)

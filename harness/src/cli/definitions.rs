@@ -18,6 +18,12 @@ const EXAMPLE: [(&str, &str); 3] = [
     ("client.py", include_str!("../../../targets/systems/examples/kv/client.py")),
 ];
 
+/// The second example: an application with roles, operations and rules of its own.
+const SHOP: [(&str, &str); 2] = [
+    ("shop.toml", include_str!("../../../targets/systems/examples/shop/shop.toml")),
+    ("shop.py", include_str!("../../../targets/systems/examples/shop/shop.py")),
+];
+
 /// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
@@ -40,15 +46,19 @@ pub fn show(args: &ShowArgs) -> Exit {
 
 /// Writes an example of a system, with its definition and its client, into a directory. Returns `Exit::Usage` if that
 /// fails, for example because a file exists already; otherwise `Exit::Valid`.
-pub fn init(args: &InitArgs) -> Exit {
-    match write(&args.directory) {
+pub fn init(args: &InitArgs, name: &str) -> Exit {
+    let (example, needs) = match name {
+        "shop" => (&SHOP[..], "; they need PostgreSQL, Redis with Sentinel, and HAProxy"),
+        _ => (&EXAMPLE[..], ""),
+    };
+    match write(&args.directory, example) {
         Ok(()) => {
             let directory = args.directory.display();
-            let definition = args.directory.join(EXAMPLE[0].0).display().to_string();
+            let definition = args.directory.join(example[0].0).display().to_string();
             let command = quote_for_shell(&["tribunal".to_owned(), "test".to_owned(), definition]);
-            let files = EXAMPLE.map(|(name, _)| name).join(", ");
+            let files = example.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
             terminal::print(&format!(
-                "wrote {files} to {directory}\n\nTest this example, then replace kv.py by your service:\n\n  {command}\n"
+                "wrote {files} to {directory}{needs}\n\nTest this example, then replace {name}.py by your service:\n\n  {command}\n"
             ));
             Exit::Valid
         }
@@ -56,10 +66,10 @@ pub fn init(args: &InitArgs) -> Exit {
     }
 }
 
-fn write(directory: &Path) -> Result<(), HarnessError> {
+fn write(directory: &Path, files: &[(&str, &str)]) -> Result<(), HarnessError> {
     fs::create_dir_all(directory)
         .map_err(|error| HarnessError::new(format!("create {}", directory.display()), error))?;
-    for (name, text) in EXAMPLE {
+    for (name, text) in files {
         let path = directory.join(name);
         let created = fs::File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
         created.map_err(|error| {

@@ -45,13 +45,13 @@ pub fn main() -> ExitCode {
         terminal::use_json();
     }
     match args.command {
-        Command::Test(options) => test::test(*options).into(),
+        Command::Test(options) => test::test(*options, mapping::suite_of(&matches)).into(),
         Command::Record(options) => test::record(options.spec()).into(),
         Command::Machine => vm::run_guest(),
-        Command::Check(options) => check::check(&options, &mapping).into(),
+        Command::Check(options) => check::check(&options, &mapping, args::is_trusted(&matches)).into(),
         Command::Bench(options) => bench::bench(&options).into(),
         Command::List(options) => list::list(&options).into(),
-        Command::Init(options) => definitions::init(&options).into(),
+        Command::Init(options) => definitions::init(&options, mapping::example_of(&matches)).into(),
         Command::Show(options) => definitions::show(&options).into(),
         Command::Doctor(options) => warden::watching(|| doctor::doctor(&options)).into(),
         Command::Runs(options) => runs::runs(&options).into(),

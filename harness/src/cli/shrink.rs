@@ -5,7 +5,7 @@ use super::exit::Exit;
 use super::recorded::run::RecordedRun;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
-use crate::check::analyze::{self, CheckSpec};
+use crate::check::rules;
 use crate::explore::shrink::{Limits, Search};
 use crate::run::{Silent, Test};
 use crate::spec::{Target, TestSpec};
@@ -39,12 +39,7 @@ pub fn silently(run: &Path, store: PathBuf, time: Duration) -> Option<(String, P
 
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> {
     let (history, spec) = (run.history()?, run.spec.clone());
-    let analysis = analyze::analyze_history(
-        &history,
-        &CheckSpec::of(&run.test),
-        spec.time_budget,
-        analyze::DEFAULT_MEMORY_LIMIT,
-    )?;
+    let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, spec.time_budget)?;
     let (on, _) = spec.on.clone().resolve()?;
     let test = Test::from(TestSpec { on, store: args.store.clone(), ..spec });
     let limits = Limits { time: args.time_budget, tries: args.tries, stop: signals::stop_flag()? };

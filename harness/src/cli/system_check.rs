@@ -1,5 +1,6 @@
 //! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
 
+use crate::check::rules::live::LiveChecks;
 use crate::cli::args::target_options;
 use crate::cli::args::{DoctorArgs, Target};
 use crate::cli::exit::Exit;
@@ -8,18 +9,27 @@ use crate::run::deployment::Deployment;
 use crate::spec::faults;
 use crate::spec::guarantees;
 use crate::spec::passwords;
+use crate::spec::rules::{Method, Rules, When};
 use crate::spec::setup;
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::{Call, Fault, FaultKind, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Value};
+use history::{
+    Call, Event, Fault, FaultKind, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng, Value,
+};
 use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 use systems::SystemSpec;
-use workloads::WorkloadInfo;
+use workloads::own::OwnWorkload;
+use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
 /// How long an operation may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// A value that no register holds.
 const NEVER_WRITTEN: Value = Value(9);
+/// The largest number of operations with which a workload of the definition is tried.
+const OWN_OPERATIONS: u64 = 200;
 /// How long a membership change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -58,6 +68,7 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
         true => args.nodes.unwrap_or(definition.nodes),
         false => setup::number_of_containers(&engine.containers, args.nodes)?,
     };
+    setup::nodes_of_roles(&system, Some(nodes), &engine.containers)?;
     setup::check_nodes(nodes)?;
     let spares = match target {
         _ if definition.members.is_none() || !engine.containers.is_empty() => 0,
@@ -77,6 +88,25 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
     let nodes = cluster.nodes();
     let seconds = begin.elapsed().as_secs_f64();
     step("cluster", &format!("{} nodes on {} after {seconds:.1} s", nodes.len(), target.name()));
+    let rules = Rules::of(definition).unwrap_or_default();
+    let unstopped = AtomicBool::new(false);
+    drop(LiveChecks::start(
+        &rules.checks,
+        definition,
+        cluster.as_ref(),
+        directory.path(),
+        (&Arc::default(), &unstopped),
+    )?);
+    for check in rules
+        .checks
+        .iter()
+        .filter(|check| check.is_live() && !matches!(check.method, Method::Output(When::Eventually, _)))
+    {
+        step("check", &format!("{}: holds", check.name));
+    }
+    for (name, workload) in &rules.workloads {
+        try_own_workload(cluster.as_mut(), name, workload)?;
+    }
     for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
         try_workload(cluster.as_mut(), workload, key)?;
     }
@@ -86,7 +116,7 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
 
 /// Executes each kind of operation of a workload on this key.
 fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) -> Result<(), HarnessError> {
-    let (nodes, mut token) = (cluster.nodes(), 0);
+    let (nodes, mut token) = (cluster.client_nodes(), 0);
     let mut untried = workload.calls.to_vec();
     for call in samples(key).into_iter().filter(|call| workload.calls.contains(&call.kind())) {
         let call = if let Call::Guarded { key, value, .. } = call {
@@ -114,6 +144,39 @@ fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) ->
         step(workload.name, &format!("{kind}: not tried, because it makes no sense alone"));
     }
     Ok(())
+}
+
+/// Executes operations of a workload of the definition, one after the other, until each has succeeded.
+fn try_own_workload(cluster: &mut dyn Cluster, name: &str, own: &OwnWorkload) -> Result<(), HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("execute the workload {name}"), why);
+    let settings = Settings { ops: Some(OWN_OPERATIONS), ..Settings::default() };
+    let workload = own.workload(name, &settings, &Rng::new(1)).map_err(failed)?;
+    let (nodes, process, mut generators) =
+        (cluster.client_nodes(), ProcessId(0), [workload.main, workload.finale]);
+    let mut untried: BTreeMap<String, String> =
+        own.names().into_iter().map(|it| (it, "it was never drawn".to_owned())).collect();
+    for phase in 0..generators.len() {
+        let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
+        while !untried.is_empty()
+            && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
+        {
+            let (outcome, operation) =
+                (execute(cluster, &nodes, &call)?, call.own_text().unwrap_or_default().0);
+            let result = format!("{call}: {outcome}");
+            if outcome.is_ok() && untried.remove(&operation).is_some() {
+                step(name, &result);
+            }
+            untried.entry(operation).and_modify(|last| *last = result);
+            for event in
+                [Event::Invoke { process, node: nodes[0], call }, Event::Complete { process, outcome }]
+            {
+                generators.iter_mut().for_each(|generator| generator.observe(&event));
+            }
+        }
+    }
+    untried
+        .pop_first()
+        .map_or(Ok(()), |(operation, why)| Err(failed(format!("no {operation} succeeded: {why}"))))
 }
 
 /// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.

@@ -11,15 +11,15 @@ use checkers::Verdict;
 use cluster::HarnessError;
 use serde_json::json;
 
-/// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
-pub fn test(args: TestArgs) -> Exit {
+/// Runs `tribunal test`, with the `command` after its `--`. Returns the exit code for the verdict, or for the error that prevented one.
+pub fn test(args: TestArgs, command: Vec<String>) -> Exit {
     terminal::start_logging();
     let (quiet, system) = (args.quiet, args.system.clone());
     let prepared = target_options::resolve(args.on).and_then(|(on, why)| {
         let (args, warnings) = target_options::without_ignored_options(TestArgs { on, ..args });
         warnings.iter().for_each(|warning| terminal::warn(warning));
         target_options::warn_without_effect(&args);
-        Ok((prepare(&args)?, why))
+        Ok((Test::from(TestSpec { command, ..args.spec()? }).prepare()?, why))
     });
     match prepared {
         Err(error) => github::fail(&system, &error, Exit::Usage),
@@ -38,14 +38,6 @@ pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
         Test::from(spec).prepare()?.record_inside(&mut progress, &*signals::stop_flag()?)
     });
     recorded.map_or_else(|error| terminal::fail(&error, Exit::Harness), |()| Exit::Valid)
-}
-
-/// Prepares the test that these options describe. Its target must have been resolved.
-///
-/// # Errors
-/// If an option is invalid, or the target cannot be used.
-pub fn prepare(args: &TestArgs) -> Result<PreparedTest, HarnessError> {
-    Test::from(args.spec()?).prepare()
 }
 
 /// Runs a test until it ends or is interrupted. Prints its configuration and progress, unless it is `quiet`. `auto_reason` is why

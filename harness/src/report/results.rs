@@ -1,8 +1,8 @@
 //! Writes the results of a run into its directory: `verdict.json`, `junit.xml` and `report.html`.
 
 use crate::check::analyze::Analysis;
-use crate::report::junit;
 use crate::report::page::ReportPage;
+use crate::report::{junit, text};
 use crate::spec::command;
 use crate::store::clocks;
 use crate::store::observations::Observations;
@@ -78,7 +78,7 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
     ReportPage {
         title: test.title(),
         facts: vec![
-            ("nodes", test.nodes.to_string()),
+            ("nodes", text::node_names(test).unwrap_or_else(|| test.nodes.to_string())),
             ("clients", test.concurrency.to_string()),
             ("seed", test.seed.to_string()),
             ("checked for", level.unwrap_or_else(|| "all rules of the workload".to_owned())),
@@ -86,6 +86,7 @@ pub fn page(run: &RunDirectory, test: &TestFile) -> ReportPage {
             ("Tribunal", test.version.clone()),
         ],
         reproduce: reproduce.then(|| format!("tribunal {}", command::quote_for_shell(&test.reproduce))),
+        names: test.application.nodes.clone(),
         clients: Some(test.concurrency),
         retry: test.retry,
         leader_name: leader_name(&test.system),

@@ -31,8 +31,9 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
     let interval = file.nemesis_interval_ms;
     let swarm = format!("swarm: this seed injects {}, about every {interval} ms\n", file.nemesis_list);
     let swarm = if file.swarm { swarm } else { String::new() };
+    let names = node_names(file).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
     format!(
-        "{}{bug} on {}{auto_reason}: {} nodes, {} clients, workload {}, seed {}\n{swarm}run directory: {}\n",
+        "{}{bug} on {}{auto_reason}: {} nodes, {} clients, workload {}, seed {}\n{names}{swarm}run directory: {}\n",
         file.system,
         file.target,
         file.nodes,
@@ -41,6 +42,13 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
         file.seed,
         path.display()
     )
+}
+
+/// Returns the names of the nodes with their numbers, which plans, folders and evidence have; `None` if they have no roles.
+pub fn node_names(file: &TestFile) -> Option<String> {
+    let names: Vec<String> =
+        file.application.nodes.iter().zip(1..).map(|(name, id)| format!("{name} (n{id})")).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// Returns the result of a run of `tribunal test`, whose run directory is `path`.

@@ -9,9 +9,10 @@ use crate::check::analyze::{self, CheckSpec};
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, PlannedFaults};
+use crate::spec::rules::{Check, Rules};
 use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, setup, swarm};
 use crate::store::observations::Observer;
-use crate::store::run_directory::RunDirectory;
+use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::{Budget, Report, Verdict};
 use cluster::{Cluster, HarnessError};
 use history::{History, Rng, Time};
@@ -22,6 +23,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use systems::SystemSpec;
+use systems::drivers::RunFacts;
+use workloads::own::{self, NONE};
 use workloads::{Settings, Workload};
 
 /// A validated test, with the values that its seed has chosen.
@@ -39,6 +42,9 @@ pub struct Assembly {
     pub workload: Workload,
     /// The consistency model to check; `None` for a workload of the user.
     pub level: Option<String>,
+    /// The checks of the definition that apply to the workload.
+    pub checks: Vec<Check>,
+    pub application: ApplicationFacts,
 }
 
 /// A cluster that has not started, and the faults that it will get.
@@ -118,8 +124,31 @@ impl Assembly {
             }
             None => workload,
         };
+        let rules = Rules::of_system(&system).unwrap_or_default();
+        let own = rules.workload(workload.name).map(|(_, own)| own.names());
+        let checks = rules.checks_of(&spec, workload.name);
+        let application = ApplicationFacts {
+            nodes: system.application().roles.names(),
+            checks: checks.iter().map(|check| check.name.clone()).collect(),
+            operations: own
+                .or_else(|| (workload.name == NONE).then(Vec::new))
+                .filter(|_| test.workload.is_none()),
+        };
         test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
-        Ok(Assembly { test, given, system, seed, nodes, spares, concurrency, bug, workload, level })
+        Ok(Assembly {
+            test,
+            given,
+            system,
+            seed,
+            nodes,
+            spares,
+            concurrency,
+            bug,
+            workload,
+            level,
+            checks,
+            application,
+        })
     }
 
     /// Creates the cluster, with its files in `home`, and plans the faults.
@@ -140,6 +169,7 @@ impl Assembly {
             thread_delays: spec.delay_threads.then_some(spec.time_limit),
             simulator: self.test.protocol.map(|(_, simulator)| simulator),
             client: self.test.client.clone().map(|connect| (connect, self.workload.calls.clone())),
+            run: RunFacts { workload: Some(self.workload.name.to_owned()), seed: Some(self.seed) },
             ..Deployment::new(spec.on.clone(), self.system.clone(), self.nodes, self.spares, home.to_owned())
         };
         let cluster = deployment.prepare()?;
@@ -172,7 +202,7 @@ impl Assembly {
         if let Some(read) = self.workload.first_read() {
             cluster.require_empty(read);
         }
-        cluster.expect_clients(self.concurrency);
+        cluster.expect_clients(if self.workload.name == NONE { 0 } else { self.concurrency });
         cluster.start()
     }
 
@@ -221,6 +251,7 @@ impl Assembly {
         if let Some(observer) = observer {
             run = run.observed_by(observer);
         }
+        let run = run.balanced(self.system.application().balance);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
         extension.zip(directory).map_or(Ok(()), |(extension, directory)| extension.save(directory))?;
         Ok(summary.end_reason)
@@ -231,9 +262,10 @@ impl Assembly {
     /// # Errors
     /// If it does not support the consistency model.
     pub fn checked_workload(&self, faults: &PlannedFaults) -> Result<Workload, HarnessError> {
-        match &self.test.workload {
-            Some(make) => Ok(make(&Settings::default(), Rng::new(0))),
-            None => self.check_spec(faults).workload(),
+        match (&self.test.workload, &self.application.operations) {
+            (Some(make), _) => Ok(make(&Settings::default(), Rng::new(0))),
+            (None, Some(operations)) => Ok(own::for_checking(self.workload.name, operations.clone())),
+            (None, None) => self.check_spec(faults).workload(),
         }
     }
 

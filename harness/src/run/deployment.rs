@@ -12,7 +12,8 @@ use sim::Simulation;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::drivers::RunFacts;
+use systems::{DefinedSystem, SystemSpec};
 
 /// Creates the simulation of one protocol.
 pub type Simulator = fn(&Deployment, SimOptions) -> Box<dyn Cluster>;
@@ -47,6 +48,8 @@ pub struct Deployment {
     pub simulator: Option<Simulator>,
     /// The client that replaces that of the system, and the calls that it gets.
     pub client: Option<(Connect, Vec<CallKind>)>,
+    /// What client programs learn about the run.
+    pub run: RunFacts,
     /// The options of containers, if they do not follow from the target.
     pub engine: Option<DockerOptions>,
 }
@@ -68,6 +71,7 @@ impl Deployment {
             thread_delays: None,
             simulator: None,
             client: None,
+            run: RunFacts::default(),
             engine: None,
         }
     }
@@ -145,8 +149,12 @@ impl Deployment {
         create: impl FnOnce(Arc<dyn System>, u16, PathBuf, u64) -> LiveCluster<G>,
     ) -> Result<Box<dyn Cluster>, HarnessError> {
         let is_external = !self.target.containers().is_empty();
-        let inner =
-            systems::adapter(&self.system, &program, self.bug.map(Bug::name), (self.retry, is_external))?;
+        let inner = match &self.system {
+            SystemSpec::Defined(definition) => Arc::new(
+                DefinedSystem::for_run(Arc::clone(definition), program, &self.run)?.external(is_external),
+            ),
+            protocol => systems::adapter(protocol, &program, self.bug.map(Bug::name), (self.retry, false))?,
+        };
         let system = match self.client.clone() {
             Some((connect, calls)) => Arc::new(WithOwnClient { inner, connect, calls }),
             None => inner,

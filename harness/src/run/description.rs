@@ -2,7 +2,7 @@
 
 use super::PreparedTest;
 use super::assembly::Assembly;
-use crate::spec::{Faults, SimOptions, Target, command, passwords};
+use crate::spec::{Faults, SimOptions, Target, TestSpec, command, passwords};
 use crate::store::run_directory::{Host, TestFile};
 use crate::store::seal;
 use std::path::Path;
@@ -17,6 +17,7 @@ impl PreparedTest {
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         // The original files may change or vanish; the copies stay with the run.
         let repeated = test.is_built_in().then(|| self.assembly.reproducible(faults).naming_copies(run));
+        let repeated = repeated.map(|spec| TestSpec { command: passwords::hide(&spec.command), ..spec });
         let reproduce =
             repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
         let (nemesis_file, plan_file) = match &spec.faults {
@@ -32,6 +33,7 @@ impl PreparedTest {
             reproduce,
             spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
             given: Some(self.assembly.given.clone()),
+            application: self.assembly.application.clone(),
             started: self.started.clone(),
             system: system.name().to_owned(),
             target: spec.on.name().to_owned(),

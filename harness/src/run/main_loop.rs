@@ -21,6 +21,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use systems::Balance;
 use workloads::{Context, GeneratorStep, Workload};
 
 /// The number of clients of a run, and the time limits of its phases.
@@ -79,7 +80,9 @@ pub struct Run<'r, W: Write> {
     stop: &'r AtomicBool,
     stop_main: Option<Arc<AtomicBool>>,
     rng: Rng,
+    /// The nodes to which clients connect.
     nodes: Vec<NodeId>,
+    balance: (Balance, Rng),
     workers: Vec<Worker>,
     free: Vec<ProcessId>,
     tally: Tally,
@@ -137,7 +140,8 @@ impl<'r, W: Write> Run<'r, W> {
     ) -> Result<Run<'r, W>, HarnessError> {
         let processes = (0..config.concurrency).map(ProcessId);
         Ok(Run {
-            nodes: cluster.nodes(),
+            nodes: cluster.client_nodes(),
+            balance: (Balance::Sticky, rng.split("balance")),
             cluster,
             workload,
             plan,
@@ -189,6 +193,12 @@ impl<'r, W: Write> Run<'r, W> {
     /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have succeeded.
     pub(crate) fn extended_by(mut self, extension: Option<&'r mut Extension>) -> Run<'r, W> {
         self.extension = extension;
+        self
+    }
+
+    /// Sets how clients choose the node for an operation.
+    pub(crate) fn balanced(mut self, balance: Balance) -> Run<'r, W> {
+        self.balance.0 = balance;
         self
     }
 
@@ -273,7 +283,7 @@ impl<'r, W: Write> Run<'r, W> {
 
     /// Returns whether too few operations have succeeded for a valid verdict.
     fn is_starved(&self) -> bool {
-        self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
+        self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64 && self.workload.name != workloads::own::NONE
             || self.succeeded.values().any(|succeeded| !succeeded)
     }
 
@@ -387,11 +397,23 @@ impl<'r, W: Write> Run<'r, W> {
             self.free.remove(at);
             let worker = process.0 % self.config.concurrency;
             self.workers[worker as usize].open = Some(call.kind());
-            let node = node.unwrap_or(self.nodes[worker as usize % self.nodes.len()]);
+            let node = node.unwrap_or_else(|| self.node_for(worker));
             self.record(Event::Invoke { process, node, call: call.clone() })?;
             self.actions.push(Action::Call(process, node, call));
         }
         Ok(GeneratorStep::Wait(Time::NEVER))
+    }
+
+    /// Chooses the node for the next operation of a worker.
+    fn node_for(&mut self, worker: u32) -> NodeId {
+        let turn = match self.balance.0 {
+            Balance::RoundRobin => self.tally.calls,
+            Balance::Random => self.balance.1.bits(),
+            _ => worker.into(),
+        };
+        let leaders = if self.balance.0 == Balance::Leader { self.cluster.primaries() } else { Vec::new() };
+        let leader = leaders.into_iter().find(|node| self.nodes.contains(node));
+        leader.unwrap_or(self.nodes[(turn % self.nodes.len() as u64) as usize])
     }
 
     fn inject_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
@@ -447,7 +469,7 @@ impl<'r, W: Write> Run<'r, W> {
             ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
             ClusterEvent::Injected { fault, result } => {
                 self.injecting = self.injecting.saturating_sub(1);
-                self.nodes = self.cluster.nodes();
+                self.nodes = self.cluster.client_nodes();
                 if matches!(result, Injection::Skipped(_)) {
                     self.skipped.push(fault.clone());
                 }

@@ -11,15 +11,15 @@ mod main_loop;
 mod online_check;
 mod own_client;
 mod prepared;
-pub(crate) mod program;
+mod processes;
 mod result;
 mod test;
 pub(crate) mod trial;
-pub(crate) mod warden;
 
 pub use assembly::Simulated;
 pub(crate) use executor::Executor;
 pub use main_loop::{EndReason, Run, RunConfig, RunSummary};
 pub use prepared::PreparedTest;
+pub(crate) use processes::{program, warden};
 pub use result::{Reporter, RunResult, Silent};
 pub use test::Test;

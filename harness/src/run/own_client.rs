@@ -91,6 +91,18 @@ impl System for WithOwnClient {
         self.inner.addresses(config)
     }
 
+    fn serves_clients(&self, node: NodeId) -> bool {
+        self.inner.serves_clients(node)
+    }
+
+    fn start_stage(&self, node: NodeId) -> usize {
+        self.inner.start_stage(node)
+    }
+
+    fn initialize(&self) -> BoxFuture<Result<(), String>> {
+        self.inner.initialize()
+    }
+
     fn prepare(&self, nodes: Vec<(NodeId, SocketAddr)>) -> BoxFuture<Result<(), String>> {
         self.inner.prepare(nodes)
     }

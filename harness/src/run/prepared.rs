@@ -6,21 +6,23 @@ use super::online_check::OnlineCheck;
 use super::warden::IdleWarden;
 use super::{Reporter, RunResult, Test};
 use crate::check::analyze::{self, Analysis};
+use crate::check::rules::{self, live::LiveChecks};
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, NEMESIS_FILE};
 use crate::spec::{Faults, TestSpec, operations};
 use crate::store::observations::{Observations, Observer};
 use crate::store::portable;
-use crate::store::run_directory::{DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
-use checkers::Verdict;
+use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
+use checkers::{Budget, Report, Verdict};
 use cluster::HarnessError;
+use history::naming::with_nodes;
 use history::{FaultKind, History, Time, jsonl};
 use live::warden::Warden;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use systems::SystemSpec;
 use vm::VirtualMachine;
 
@@ -114,7 +116,7 @@ impl PreparedTest {
     ) -> Result<RunResult, HarnessError> {
         let machine = self.spec().on.is_vm().then(|| self.machine(reporter, stop)).transpose();
         let recorded = machine.and_then(|machine| self.record(machine.as_ref(), reporter, stop));
-        let result = recorded.and_then(|run| self.check(run, reporter));
+        let result = recorded.and_then(|run| self.check(run, reporter, stop));
         result.inspect_err(|error| results::write_error(&self.run_directory, None, error))
     }
 
@@ -134,10 +136,16 @@ impl PreparedTest {
         self.check(
             UncheckedRun { file, end: Ok(EndReason::Interrupted), stopped: Ok(()) },
             &mut super::Silent,
+            &AtomicBool::new(false),
         )
     }
 
-    fn check(&mut self, run: UncheckedRun, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
+    fn check(
+        &mut self,
+        run: UncheckedRun,
+        reporter: &mut dyn Reporter,
+        stop: &AtomicBool,
+    ) -> Result<RunResult, HarnessError> {
         let UncheckedRun { file, end, stopped } = run;
         let is_empty = fs::metadata(self.run_directory.history_path()).is_ok_and(|file| file.len() == 0);
         let (complete, failure) = match end {
@@ -149,8 +157,11 @@ impl PreparedTest {
             Ok(end_reason) => (end_reason == EndReason::Complete, None),
         };
         let (history, torn) = analyze::read(&self.run_directory.history_path())?;
-        let reports = self.assembly.check(&history, &self.deployed.faults)?;
-        let analysis = Analysis { torn, ..Analysis::new(&history, reports) };
+        let own = self.check_rules(&history, stop)?;
+        let analysis = with_nodes(&file.application.nodes, || {
+            let reports = [own, self.assembly.check(&history, &self.deployed.faults)?].concat();
+            Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
+        })?;
         if let (Some(early_violation), true) = (&self.early_violation, analysis.verdict != Verdict::Invalid) {
             reporter.warning(&format!(
                 "the check of the whole history did not confirm the violation {early_violation}, which was found during \
@@ -173,6 +184,54 @@ impl PreparedTest {
             history,
             file,
         })
+    }
+
+    /// Runs the checks of the definition that do not need the system. Stores and returns the reports of all.
+    fn check_rules(&self, history: &History, stop: &AtomicBool) -> Result<Vec<Report>, HarnessError> {
+        let (SystemSpec::Defined(definition), checks @ [_, ..]) =
+            (&self.assembly.system, &self.assembly.checks[..])
+        else {
+            return Ok(Vec::new());
+        };
+        let budget = Budget::new(self.spec().time_budget, analyze::DEFAULT_MEMORY_LIMIT);
+        let reports = rules::conclude(checks, definition, &self.run_directory, history, (&budget, stop));
+        self.run_directory.write_json(CHECKS_FILE, &reports).map(|()| reports)
+    }
+
+    /// Tries and starts the checks that need the running system. They set `violated` at a violation.
+    fn start_checks(
+        &self,
+        violated: &Arc<AtomicBool>,
+        stop: &AtomicBool,
+    ) -> Result<LiveChecks, HarnessError> {
+        let SystemSpec::Defined(definition) = &self.assembly.system else { return Ok(LiveChecks::default()) };
+        let cluster = self.deployed.cluster.as_ref();
+        LiveChecks::start(
+            &self.assembly.checks,
+            definition,
+            cluster,
+            &self.run_directory.path,
+            (violated, stop),
+        )
+    }
+
+    /// Ends these checks, and stores their reports.
+    fn finish_checks(
+        &self,
+        checks: LiveChecks,
+        end: &EndReason,
+        stop: &AtomicBool,
+    ) -> Result<(), HarnessError> {
+        if checks.is_empty() {
+            return Ok(());
+        }
+        let (history, _) = analyze::read(&self.run_directory.history_path())?;
+        let obstacle = match end {
+            EndReason::Complete => self.spec().no_heal.then_some("--no-heal left the faults in force"),
+            _ => Some("the run ended early"),
+        };
+        let finish = || checks.finish(&history, obstacle, self.deployed.cluster.as_ref(), stop);
+        self.run_directory.write_json(CHECKS_FILE, &with_nodes(&self.assembly.application.nodes, finish))
     }
 
     /// Runs the test, in this machine if there is one, and records its history.
@@ -233,7 +292,7 @@ impl PreparedTest {
     fn too_slow(&self, calls: u64) -> Option<String> {
         let (rate, reached) = (self.spec().rate, calls as f64 / self.spec().time_limit.as_secs_f64());
         let clients = self.assembly.concurrency;
-        (reached < 0.75 * rate && self.spec().operations.is_none()).then(|| {
+        (reached < 0.75 * rate && self.spec().operations.is_none() && self.assembly.workload.name != workloads::own::NONE).then(|| {
             format!(
                 "only {reached:.0} of {rate} operations per second were sent, because all {clients} clients waited for \
                  replies; increase --concurrency or reduce --rate"
@@ -251,9 +310,13 @@ impl PreparedTest {
         reporter.progress(Time::ZERO, &Tally::default());
         self.deployed.cluster.record_messages();
         self.assembly.start(self.deployed.cluster.as_mut()).inspect_err(|_| reporter.status(""))?;
+        let (online_check, planned_stop) = (self.online_check(reporter), self.planned_stop);
+        let stop_main = online_check.as_ref().map(|check| Arc::clone(&check.violation_found));
+        let checks = self
+            .start_checks(&stop_main.clone().unwrap_or_default(), stop)
+            .inspect_err(|_| reporter.status(""))?;
         self.link_latest(reporter);
         let mut observer = Observer::of(&self.run_directory.path, !self.spec().on.is_sim());
-        let (online_check, planned_stop) = (self.online_check(reporter), self.planned_stop);
         let recording = Recording {
             sink: Box::new(sink),
             history: None,
@@ -265,14 +328,17 @@ impl PreparedTest {
                     vm::stop_for_shell();
                 }
             },
-            stop_main: online_check.as_ref().map(|check| Arc::clone(&check.violation_found)),
+            stop_main: stop_main.clone(),
             copied_at: planned_stop.map(|stop| stop.branch),
         };
         let end = self.assembly.execute(&mut self.deployed, recording, stop);
         reporter.status("");
         let end = end?;
         self.observations = observer.finish(self.deployed.cluster.take_messages());
-        self.early_violation = online_check.and_then(OnlineCheck::finish);
+        let by_check =
+            stop_main.filter(|flag| flag.load(Ordering::Relaxed)).map(|_| "a check is violated".to_owned());
+        self.early_violation = online_check.and_then(OnlineCheck::finish).or(by_check);
+        self.finish_checks(checks, &end, stop)?;
         if let Some(early_violation) = &self.early_violation {
             reporter.warning(&format!(
                 "main phase ended early, the verdict is already certain to be invalid: {early_violation}"

@@ -62,7 +62,9 @@ impl RunResult {
 
     /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
     pub fn reason(&self) -> Option<String> {
-        self.decision().map(|(checker, what)| format!("{checker}: {what}"))
+        self.decision().map(
+            |(checker, what)| if checker == what { what.to_owned() } else { format!("{checker}: {what}") },
+        )
     }
 
     pub(crate) fn decision(&self) -> Option<(&str, &str)> {

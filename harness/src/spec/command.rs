@@ -20,6 +20,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         client_option,
         on,
         workload,
+        command,
         expect,
         keys,
         key_dist,
@@ -76,6 +77,8 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.flag("--delay-threads", *delay_threads);
     words.unless("--store", store.display().to_string(), "store".to_owned());
     words.span("--time-budget", Some(*time_budget), Some(60_000));
+    words.flag("--", !command.is_empty());
+    words.0.extend_from_slice(command);
     words.0
 }
 

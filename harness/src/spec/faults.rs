@@ -3,7 +3,7 @@
 use super::{Faults, Input, Target, TestSpec};
 use cluster::{Abilities, HarnessError};
 use history::{FaultKind, Rng};
-use nemesis::{FaultSpec, NemesisSpec, Plan, Selector};
+use nemesis::{FaultSpec, NemesisSpec, Plan, Selector, roles};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -140,7 +140,11 @@ impl PlannedFaults {
         };
         let mut listed: Vec<String> = spec.fault_specs.iter().map(FaultSpec::to_string).collect();
         listed.extend(spec.together.then(|| TOGETHER.to_owned()));
-        let nemesis = if listed.is_empty() { "none".to_owned() } else { listed.join(",") };
+        let nemesis = if listed.is_empty() {
+            "none".to_owned()
+        } else {
+            roles::to_names(&listed.join(","), &system.application().roles)
+        };
         let left_out = left_out(args, system, nodes, abilities)?;
         // Otherwise the user has chosen when faults or operations end.
         let is_open =
@@ -182,7 +186,12 @@ fn documented_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<F
         return Ok(Vec::new());
     }
     let doing = || format!("use `faults` in [guarantees] of {}", system.name());
-    FaultSpec::parse_list(&survives, abilities).map_err(|error| HarnessError::new(doing(), error))
+    parse_list(&survives, system, abilities).map_err(|error| HarnessError::new(doing(), error))
+}
+
+/// Parses a list of faults, which may name the roles and nodes of a system.
+fn parse_list(list: &str, system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, String> {
+    FaultSpec::parse_list(&roles::to_numbers(list, &system.application().roles)?, abilities)
 }
 
 /// Returns the faults that a system documents to tolerate and the cluster supports. `damage` is never among them, because even
@@ -249,8 +258,7 @@ fn nemesis_spec(
     let tolerated = possible(tolerated_faults(system, abilities)?);
     let listed = |list: &str| {
         let (list, together) = without_together(list);
-        let faults =
-            if list == "all" { Ok(tolerated.clone()) } else { FaultSpec::parse_list(&list, abilities) };
+        let faults = if list == "all" { Ok(tolerated.clone()) } else { parse_list(&list, system, abilities) };
         let faults = faults.map_err(|error| HarnessError::new("use --nemesis", error))?;
         Ok::<_, HarnessError>(NemesisSpec { together, ..NemesisSpec::new(faults, interval) })
     };

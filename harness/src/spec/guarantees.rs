@@ -1,9 +1,11 @@
 //! The section `[guarantees]` of a definition, read with the names of workloads and levels. `test` and `doctor` both check it here.
 
+use crate::spec::rules::Rules;
 use crate::spec::suggest;
 use cluster::HarnessError;
 use std::path::Path;
 use systems::Definition;
+use systems::drivers::{RunFacts, driver_of};
 use workloads::{SINGLE_LEVEL, WorkloadInfo};
 
 /// A workload, and the consistency level that a system documents for it.
@@ -34,15 +36,16 @@ pub fn of(definition: &Definition) -> Result<Vec<Guarantee>, String> {
     Ok(guarantees)
 }
 
-/// Checks what parsing a definition does not: the options of its client, and that this can execute each documented workload.
+/// Checks what parsing a definition does not: its rules, the options of its client, and that this can execute each documented workload.
 ///
 /// # Errors
 /// If one of them is invalid.
 pub fn check(definition: &Definition) -> Result<Vec<Guarantee>, HarnessError> {
     let invalid = |why: String| HarnessError::new(format!("test {}", definition.name), why);
     let guarantees = of(definition).map_err(invalid)?;
+    Rules::of(definition).map_err(invalid)?;
     // No client is started.
-    let served = systems::drivers::driver(&definition.client, Path::new("")).map_err(invalid)?.serves();
+    let served = driver_of(definition, Path::new(""), &RunFacts::default()).map_err(invalid)?.serves();
     for (workload, _) in &guarantees {
         if let Some(call) = workload.calls.iter().find(|call| !served.contains(call)) {
             let name = workload.name;

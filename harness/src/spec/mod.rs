@@ -6,6 +6,7 @@ pub(crate) mod guarantees;
 mod input;
 pub(crate) mod operations;
 pub(crate) mod passwords;
+pub(crate) mod rules;
 pub(crate) mod setup;
 pub(crate) mod suggest;
 pub(crate) mod swarm;
@@ -60,6 +61,9 @@ pub struct TestSpec {
     pub nodes: Option<u16>,
     /// The name of the workload.
     pub workload: Option<String>,
+    /// A test suite or a job that must succeed under faults. Unless `workload` is set, it replaces the operations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
     /// The consistency model to check.
     pub expect: Option<String>,
     /// The number of keys in use at a time.
@@ -122,6 +126,7 @@ impl TestSpec {
             on: Target::Auto,
             nodes: None,
             workload: None,
+            command: Vec::new(),
             expect: None,
             keys: None,
             key_dist: None,
@@ -183,6 +188,11 @@ impl TestSpec {
         let has_threads = matches!(on, Target::Local | Target::Netns | Target::Vm(_));
         let refusals = [
             (!branch.is_empty() && !on.is_deterministic(), "--branch", "it requires --on sim or --on vm"),
+            (
+                !self.command.is_empty() && on.is_vm(),
+                "a command after --",
+                "the machine has only what the definition names: write it there, as `suite` of a [[check]]",
+            ),
             (branch.len() > 1 && on.is_vm(), "--branch", "a run in a virtual machine can only branch once"),
             (!branch.is_sorted_by_key(|branch| branch.at), "--branch", "the times must be in order"),
             (self.delay_threads && !has_threads, "--delay-threads", "it requires --on vm, netns or local"),

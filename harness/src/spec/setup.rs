@@ -1,5 +1,6 @@
 //! Derives the parts of a test from its arguments, and refuses values that make no sense.
 
+use super::rules::{Method, Rules};
 use super::target::SPARES;
 use super::{Setting, Target, TestSpec, TxnLength, faults, guarantees, passwords, suggest};
 use cluster::{Abilities, HarnessError};
@@ -7,7 +8,7 @@ use history::Rng;
 use protocols::Bug;
 use std::time::Duration;
 use systems::SystemSpec;
-use workloads::{Settings, Workload, WorkloadInfo};
+use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
 /// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can extend the main phase.
 const RESERVE: Duration = Duration::from_secs(3600);
@@ -35,9 +36,21 @@ pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
 /// If the workload does not exist, or does not support a setting or the consistency model.
 pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workload, String), HarnessError> {
     let settings = settings(args, system);
-    let name = args.workload.as_deref().unwrap_or_else(|| default_workload(system));
+    let rules =
+        Rules::of_system(system).map_err(|why| HarnessError::new(format!("test {}", system.name()), why))?;
+    let name = &*args.workload.clone().unwrap_or_else(|| default_workload(args, system, &rules));
+    let refused = |why| HarnessError::new(format!("use the workload {name:?}"), why);
+    if rules.workload(name).is_some() || history::typed::name(name) == own::NONE {
+        return Ok((
+            own_workload(args, name, rules, &settings, &rng).map_err(refused)?,
+            SINGLE_LEVEL.to_owned(),
+        ));
+    }
     let found = workloads::lookup(name).map_err(|why| {
-        let known = workloads::WORKLOADS.iter().map(|entry| entry.name);
+        let known = workloads::WORKLOADS
+            .iter()
+            .map(|entry| entry.name)
+            .chain(rules.workloads.keys().map(String::as_str));
         format!("{why}{}", suggest::hint(name, known))
     });
     let reached = found.and_then(|entry| {
@@ -45,7 +58,34 @@ pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workl
         let level = entry.level(args.expect.as_deref().map_or(claimed, Ok)?)?;
         Ok((entry.workload(&settings, Some(level), rng)?, level.to_owned()))
     });
-    reached.map_err(|why| HarnessError::new(format!("use the workload {name:?}"), why))
+    reached.map_err(refused)
+}
+
+/// Returns a workload of the definition, or the one without operations.
+fn own_workload(
+    args: &TestSpec,
+    name: &str,
+    rules: Rules,
+    settings: &Settings,
+    rng: &Rng,
+) -> Result<Workload, String> {
+    if args.expect.as_deref().is_some_and(|level| level != SINGLE_LEVEL) {
+        return Err("it has no consistency models for --expect; the checks of the definition are its rules"
+            .to_owned());
+    }
+    if let Some((name, workload)) = rules.workload(name) {
+        return workload.workload(name, settings, rng);
+    }
+    if !rules.checks_of(args, name).iter().any(|check| matches!(check.method, Method::Suite { .. })) {
+        let remedy = "give a command after --, or add [client] or a [[check]] with `suite` to the definition";
+        return Err(format!("nothing would work with the system: {remedy}"));
+    }
+    let TestSpec { keys, key_dist, ops_per_key, txn_length, lease, .. } = args;
+    match keys.or(*ops_per_key).is_some() || key_dist.is_some() || txn_length.is_some() || lease.is_some() {
+        true => Err("it has no operations, so options for them do not apply; choose another with --workload"
+            .to_owned()),
+        false => Ok(own::for_checking(own::NONE, Vec::new())),
+    }
 }
 
 /// Returns the system under test.
@@ -66,6 +106,17 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     if let SystemSpec::Defined(definition) = &system {
         guarantees::check(definition)?;
     }
+    if matches!(system, SystemSpec::Protocol(_)) && !args.command.is_empty() {
+        return Err(HarnessError::new("use a command after --", "it needs a system with a definition"));
+    }
+    if system.application().has_assertions()
+        && (matches!(args.on, Target::Ssh(_)) || !args.on.containers().is_empty())
+    {
+        let why = "the files with assertions are not collected from other hosts or existing containers";
+        return Err(
+            HarnessError::new("check assertions", why).advise("Use --on netns, or remove this [[check]].")
+        );
+    }
     if matches!(system, SystemSpec::Defined(_)) && args.on.is_sim() {
         let why = format!("the simulator runs only protocols of the reference node, not {}", system.name());
         return Err(HarnessError::new("use --on sim", why).advise("Use --on netns or --on local."));
@@ -74,14 +125,20 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
 }
 
 /// Returns the workload that is run if none is chosen.
-fn default_workload(system: &SystemSpec) -> &str {
+fn default_workload(args: &TestSpec, system: &SystemSpec, rules: &Rules) -> String {
     let first = match system {
         SystemSpec::Protocol(entry) => workloads::default_workload(entry.serves).map(|entry| entry.name),
+        SystemSpec::Defined(definition)
+            if !args.command.is_empty() || !definition.application().has_client =>
+        {
+            Some(own::NONE)
+        }
         SystemSpec::Defined(definition) => {
-            guarantees::of(definition).ok().and_then(|all| Some(all.first()?.0.name))
+            let documented = || guarantees::of(definition).ok().and_then(|all| Some(all.first()?.0.name));
+            rules.workloads.keys().next().map(String::as_str).or_else(documented)
         }
     };
-    first.unwrap_or("register")
+    first.unwrap_or("register").to_owned()
 }
 
 /// Returns the consistency model that the system documents for a workload.
@@ -124,12 +181,40 @@ pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {
 /// If the list of hosts cannot be read, or `--nodes` contradicts the number of containers.
 pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, HarnessError> {
     let containers = args.on.containers();
+    if let Some(nodes) = nodes_of_roles(system, args.nodes, containers)? {
+        return Ok(Some(nodes));
+    }
     Ok(match (&args.on, system) {
         (Target::Ssh(hosts), _) if args.nodes.is_none() => Some(hosts.lines()?.len() as u16),
         _ if !containers.is_empty() => Some(number_of_containers(containers, args.nodes)?),
         (_, SystemSpec::Defined(definition)) if !args.swarm => args.nodes.or(Some(definition.nodes)),
         _ => args.nodes,
     })
+}
+
+/// Returns the number of nodes of all roles; `None` if the system has no roles. `given` is the value of `--nodes`.
+///
+/// # Errors
+/// If that is another number, or the nodes are existing `containers`.
+pub fn nodes_of_roles(
+    system: &SystemSpec,
+    given: Option<u16>,
+    containers: &[String],
+) -> Result<Option<u16>, HarnessError> {
+    let roles = system.application().roles;
+    let Some((role, _)) = roles.iter().last() else { return Ok(None) };
+    let count = roles.names().len() as u16;
+    match given.filter(|given| *given != count) {
+        _ if !containers.is_empty() => Err(HarnessError::new(
+            "use existing containers",
+            "they cannot have roles; use --on docker with --image",
+        )),
+        Some(given) => {
+            let why = format!("the roles have {count} nodes; change one of them, as with --nodes {role}=3");
+            Err(invalid_flag("--nodes", given, &why))
+        }
+        None => Ok(Some(count)),
+    }
 }
 
 /// Returns the number of containers that `--containers` names, each of which becomes one node. `nodes` is the value of

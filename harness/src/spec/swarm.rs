@@ -3,6 +3,7 @@
 //! A bug may need many clients or a single one, long transactions or one contended key. No setting is best for all of them,
 //! so each seed has its own.
 
+use super::rules::Rules;
 use super::{DEFAULT_TIMEOUT, Target, TestSpec, TxnLength, setup};
 use history::Rng;
 use std::time::Duration;
@@ -26,8 +27,9 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     }
     let mut rng = Rng::new(seed).split("swarm options");
     let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
-    let documented: Vec<&str> =
-        workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name).collect();
+    let rules = Rules::of_system(system).unwrap_or_default();
+    let built_in = workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name);
+    let documented: Vec<&str> = built_in.chain(rules.workloads.keys().map(String::as_str)).collect();
     // Every value is drawn in any case, so that a given option does not change the others.
     // The workloads take turns, so that a few consecutive seeds use all of them.
     let workload = documented.get((seed % documented.len().max(1) as u64) as usize).copied();
@@ -42,7 +44,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     // Only there it is always permitted, and repeats exactly.
     let delay_threads = rng.coin(0.5) && args.on.is_vm();
 
-    let workload = workload.filter(|_| args.expect.is_none()).map(str::to_owned);
+    let workload = workload.filter(|_| args.expect.is_none() && args.command.is_empty()).map(str::to_owned);
     let mut drawn = TestSpec {
         workload: args.workload.clone().or(workload),
         concurrency: args.concurrency.clone().or_else(|| Some(concurrency.to_owned())),

@@ -52,7 +52,7 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
 /// Reads the log of a node once, and returns for each of the `moments` the last lines that it logged until then.
 pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> Vec<Vec<LogLine>> {
     let mut last = vec![Vec::new(); moments.len()];
-    let Ok(file) = File::open(run.join(format!("nodes/{node}/node.log"))) else { return last };
+    let Ok(file) = File::open(run.join(format!("nodes/n{}/node.log", node.0))) else { return last };
     for_each_line(BufReader::new(file), node, epoch_ns, &Timestamps::new(), |line| {
         for (lines, _) in last.iter_mut().zip(moments).filter(|(_, moment)| line.time <= **moment) {
             if lines.len() == LAST_LINES {

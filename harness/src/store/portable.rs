@@ -1,6 +1,6 @@
 //! `bug.tribunal`: a run as one file, for a bug report.
 
-use super::run_directory::{DEFINITION_FILE, RunDirectory};
+use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
 use crate::spec::faults::NEMESIS_FILE;
 use crate::spec::{EngineOptions, Target, operations};
 use cluster::HarnessError;
@@ -17,8 +17,8 @@ use tempfile::TempDir;
 pub const FILE: &str = "bug.tribunal";
 
 /// The files of a run that a portable file contains, apart from the definition.
-const FILES: [&str; 6] =
-    ["test.json", "plan.json", operations::FILE, NEMESIS_FILE, "history.jsonl", "verdict.json"];
+const FILES: [&str; 7] =
+    ["test.json", "plan.json", operations::FILE, NEMESIS_FILE, "history.jsonl", "verdict.json", CHECKS_FILE];
 
 /// The options that name a program or file of this machine, and are not part of a portable file: another machine uses its own.
 const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];

@@ -14,6 +14,27 @@ use std::path::{Path, PathBuf};
 /// The name of the file in the run directory with the definition of the system under test. Built-in protocols have none.
 pub const DEFINITION_FILE: &str = "system.toml";
 
+/// The name of the file in the run directory with the reports of the definition's checks.
+pub const CHECKS_FILE: &str = "checks.json";
+
+/// What a run takes from the roles, workloads and checks of its definition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ApplicationFacts {
+    /// The names of the nodes, if they have roles.
+    pub nodes: Vec<String>,
+    /// The names of the checks.
+    pub checks: Vec<String>,
+    /// The names of the operations, unless the workload is one of Tribunal.
+    pub operations: Option<Vec<String>>,
+}
+
+impl ApplicationFacts {
+    fn is_empty(&self) -> bool {
+        *self == ApplicationFacts::default()
+    }
+}
+
 /// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TestFile {
@@ -31,6 +52,8 @@ pub struct TestFile {
     /// The faults and the seed, as far as the user has given them, such as `, seed 7`; `None` in runs of older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) given: Option<String>,
+    #[serde(default, skip_serializing_if = "ApplicationFacts::is_empty")]
+    pub(crate) application: ApplicationFacts,
     /// The start time in the local time zone, such as `20260314T092653.589`.
     pub started: String,
     /// The name of the system under test.

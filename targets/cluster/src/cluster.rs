@@ -4,6 +4,7 @@ use crate::{Abilities, HarnessError};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, Time,
 };
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// A cluster under test. Between `start` and `stop`, time passes only inside [`Cluster::next`]. The outcomes of calls
@@ -11,6 +12,22 @@ use std::time::Duration;
 pub trait Cluster {
     /// Returns the current members (the nodes that are meant to run), sorted by id.
     fn nodes(&self) -> Vec<NodeId>;
+
+    /// Returns the members to which clients connect: all, unless they have different roles.
+    fn client_nodes(&self) -> Vec<NodeId> {
+        self.nodes()
+    }
+
+    /// Returns the address of each node that serves; none if the nodes are not real.
+    fn addresses(&self) -> Vec<(NodeId, IpAddr)> {
+        Vec::new()
+    }
+
+    /// Begins `work` on a thread of its own, from which the nodes are reached as clients reach them. So are they from the
+    /// processes that it starts.
+    fn spawn_beside_clients(&self, work: Box<dyn FnOnce() + Send>) {
+        std::thread::spawn(work);
+    }
 
     /// Returns the spare nodes, which are not members and could join the cluster, in order of preference.
     fn spares(&self) -> Vec<NodeId> {

@@ -8,6 +8,7 @@ mod cluster;
 mod error;
 mod membership;
 mod redirect;
+mod roles;
 mod system;
 
 pub use abilities::Abilities;
@@ -15,7 +16,8 @@ pub use cluster::{ClockReading, Cluster, ClusterEvent, ResourceUsage, SentMessag
 pub use error::HarnessError;
 pub use membership::{MembershipController, MembershipInterface, MembershipStep, Roster};
 pub use redirect::Redirect;
+pub use roles::Roles;
 pub use system::{
     Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, NodeCommand, NodeConfig,
-    NodeStatus, Ports, System,
+    NodeStatus, OWN_HOSTS_FILE, Ports, System,
 };

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// The name of the file beside a node's log to which its client programs write.
 pub const CLIENT_LOG: &str = "client.log";
 
+/// The environment variable that is set if `/etc/hosts` belongs to the node alone, as in a container that was created for it.
+pub const OWN_HOSTS_FILE: &str = "TRIBUNAL_OWN_HOSTS_FILE";
+
 /// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and what it supports.
 pub trait System: Send + Sync {
     /// Returns the system's name on the command line.
@@ -41,6 +44,24 @@ pub trait System: Send + Sync {
     /// Opens a connection of the client `process` to `node`, which serves clients at `address`. If this fails or takes too
     /// long, no call was sent. `PermissionDenied` with a text of its own means that the node has refused the login.
     fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting;
+
+    /// Returns whether clients connect to this node.
+    fn serves_clients(&self, _: NodeId) -> bool {
+        true
+    }
+
+    /// Returns the stage in which a node is first started. A stage begins when the nodes of all lower ones are ready.
+    fn start_stage(&self, _: NodeId) -> usize {
+        0
+    }
+
+    /// Initialises the cluster once all nodes are ready, before a leader is awaited.
+    ///
+    /// # Errors
+    /// The reason, if that does not succeed in time.
+    fn initialize(&self) -> BoxFuture<Result<(), String>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Prepares the cluster once all nodes serve clients, for example by creating tables. `nodes` are the nodes with their
     /// addresses for clients.

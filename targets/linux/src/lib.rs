@@ -19,4 +19,5 @@ pub mod process;
 pub mod scheduling;
 pub mod sync_counter;
 pub mod terminal;
+pub mod tether;
 pub mod virtual_machine;

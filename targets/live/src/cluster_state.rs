@@ -133,23 +133,20 @@ impl ClusterState {
     /// # Errors
     /// If one of them fails, with the end of its log.
     pub async fn start(&self, first_read: Option<Call>) -> Result<(), HarnessError> {
-        let mut started: Vec<(&Arc<Node>, Pid)> = Vec::new();
-        let members = |id| self.members.roster(|roster| roster.has_member(id));
-        for node in self.nodes.values().filter(|node| members(node.id())) {
-            let pid = node.start(self.members.joined_cluster(node.id())).await;
-            let pid = pid.map_err(|why| self.not_started(node, &why.to_string()))?;
-            started.extend(pid.map(|pid| (node, pid)));
+        let members = self.members.roster(|roster| roster.members());
+        let mut stages: BTreeMap<usize, Vec<&Arc<Node>>> = BTreeMap::new();
+        for node in self.nodes.values().filter(|node| members.contains(&node.id())) {
+            stages.entry(self.system.start_stage(node.id())).or_default().push(node);
         }
-        let count = started.len();
-        // Only from now on, because a container engine may need this time to start the containers one after the other.
-        let limit = self.system.start_timeout() + ELECTION_TIMEOUT;
-        let deadline = Instant::now() + limit;
         // Nodes in containers exit if their status is not requested for some seconds, and other nodes may take longer to start.
         self.nodes.values().for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status())));
-        for (node, pid) in started {
-            // Many nodes on few processors get ready one after the other.
-            node.wait_until_serving(pid, limit).await.map_err(|why| self.not_started(node, &why))?;
+        let (count, limit) = (members.len(), self.system.start_timeout() + ELECTION_TIMEOUT);
+        let mut deadline = Instant::now();
+        for nodes in stages.values() {
+            deadline = self.start_together(nodes, limit).await? + limit;
         }
+        let initialized = self.system.initialize().await;
+        initialized.map_err(|why| HarnessError::new("initialise the cluster", why))?;
         let deadline = deadline.max(Instant::now() + ELECTION_TIMEOUT);
         while self.system.has_leader() && self.primaries().is_empty() {
             if Instant::now() >= deadline {
@@ -164,7 +161,8 @@ impl ClusterState {
             sleep(Duration::from_millis(10)).await;
         }
         let endpoint = |node: &Arc<Node>| Some((node.id(), node.endpoint()?.0));
-        let prepare = self.system.prepare(self.nodes.values().filter_map(endpoint).collect());
+        let serving = self.nodes.values().filter(|node| self.system.serves_clients(node.id()));
+        let prepare = self.system.prepare(serving.filter_map(endpoint).collect());
         let too_late = |_| {
             let limit = limit.as_secs();
             Err(format!(
@@ -184,6 +182,23 @@ impl ClusterState {
             Some(read) => self.check_empty(&read).await,
             None => Ok(()),
         }
+    }
+
+    /// Starts these nodes, and waits for each at most `limit` until it is ready. Returns when the last one was started: a container
+    /// engine starts them one after the other.
+    async fn start_together(&self, nodes: &[&Arc<Node>], limit: Duration) -> Result<Instant, HarnessError> {
+        let mut started: Vec<(&Arc<Node>, Pid)> = Vec::new();
+        for node in nodes {
+            let pid = node.start(self.members.joined_cluster(node.id())).await;
+            let pid = pid.map_err(|why| self.not_started(node, &why.to_string()))?;
+            started.extend(pid.map(|pid| (*node, pid)));
+        }
+        let last_start = Instant::now();
+        for (node, pid) in started {
+            // Many nodes on few processors get ready one after the other.
+            node.wait_until_serving(pid, limit).await.map_err(|why| self.not_started(node, &why))?;
+        }
+        Ok(last_start)
     }
 
     /// Describes why a node could not be started, with the end of its log.

@@ -15,6 +15,7 @@ use cluster::{
 use history::{Call, Fault, FaultKind, Link, NodeId, ProcessId, Rng, Time};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -188,6 +189,22 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     fn nodes(&self) -> Vec<NodeId> {
         let members = |running: &Running| running.cluster.members.roster(|roster| roster.members());
         self.running.as_ref().map_or_else(|| self.initial_members(), members)
+    }
+
+    fn client_nodes(&self) -> Vec<NodeId> {
+        self.nodes().into_iter().filter(|node| self.system.serves_clients(*node)).collect()
+    }
+
+    fn addresses(&self) -> Vec<(NodeId, IpAddr)> {
+        let nodes = self.running.iter().flat_map(|running| running.cluster.nodes.values());
+        nodes.filter_map(|node| Some((node.id(), node.endpoint()?.0.ip()))).collect()
+    }
+
+    fn spawn_beside_clients(&self, work: Box<dyn FnOnce() + Send>) {
+        // A thread is in the network namespace of the one that starts it.
+        if let Some(running) = &self.running {
+            running.runtime.spawn(async move { drop(std::thread::spawn(work)) });
+        }
     }
 
     fn spares(&self) -> Vec<NodeId> {

@@ -38,7 +38,8 @@ struct Connections {
 
 /// Gets this many clients ready. They are spread over the members in turn, and each member gets at least one.
 pub async fn start_clients(cluster: &ClusterState, clients: u32) {
-    let members = cluster.members.roster(|roster| roster.members());
+    let mut members = cluster.members.roster(|roster| roster.members());
+    members.retain(|node| cluster.system.serves_clients(*node));
     let share = |(at, id): (usize, &NodeId)| {
         let count = (clients as usize).saturating_sub(at).div_ceil(members.len());
         Some((*id, cluster.nodes.get(id)?.endpoint()?.0, count.max(1)))

@@ -1,8 +1,12 @@
 //! A system that is described by a definition, a TOML file that says how to start and use it.
 
+use crate::application::Application;
+use crate::command;
 use crate::definition::Definition;
-use crate::drivers::{ClientEndpoint, Driver, driver};
-use crate::supervisor::{MembersRequest, MembersSpec, NodeSpec, Probe, SupervisorStatus};
+use crate::drivers::{ClientEndpoint, Driver, RunFacts, driver_of};
+use crate::supervisor::{
+    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, SupervisorStatus,
+};
 use crate::variables::{NodeVariables, Variables};
 use cluster::{
     Addresses, BoxFuture, ClockTimes, Connecting, Framing, HarnessError, MembershipInterface, NodeCommand,
@@ -16,8 +20,9 @@ use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
@@ -28,6 +33,7 @@ const START_SECONDS: u64 = 30;
 /// A system under test that is described by a definition, a TOML file that says how to start and use it.
 pub struct DefinedSystem {
     definition: Arc<Definition>,
+    application: Application,
     /// This program, which supervises the processes of each node.
     program: PathBuf,
     driver: Arc<dyn Driver>,
@@ -50,9 +56,29 @@ impl DefinedSystem {
     /// # Errors
     /// If the definition describes no valid client.
     pub fn new(definition: Arc<Definition>, program: PathBuf) -> Result<DefinedSystem, HarnessError> {
-        let driver = driver(&definition.client, &program);
+        DefinedSystem::for_run(definition, program, &RunFacts::default())
+    }
+
+    /// Like [`DefinedSystem::new`], with what client programs learn about the run.
+    ///
+    /// # Errors
+    /// If the definition describes no valid client.
+    pub fn for_run(
+        definition: Arc<Definition>,
+        program: PathBuf,
+        run: &RunFacts,
+    ) -> Result<DefinedSystem, HarnessError> {
+        let driver = driver_of(&definition, &program, run);
         let driver = driver.map_err(|why| HarnessError::new(format!("test {}", definition.name), why))?;
-        Ok(DefinedSystem { definition, program, driver, external: false, nodes: Mutex::default() })
+        let application = definition.application();
+        Ok(DefinedSystem {
+            definition,
+            application,
+            program,
+            driver,
+            external: false,
+            nodes: Mutex::default(),
+        })
     }
 
     /// Sets whether the nodes were started by the user, not by this program. If so, this process checks itself which of them
@@ -86,6 +112,25 @@ impl DefinedSystem {
     }
 }
 
+/// Repeats the command `init` until it succeeds, for at most `limit`.
+fn run_init(init: &[String], variables: &Variables, limit: Duration) -> Result<(), String> {
+    let (words, begin) = (variables.render_all(init)?, Instant::now());
+    loop {
+        let finished =
+            command::run(command::prepare(&words, &variables.home)?, limit, Some(&AtomicBool::new(false)));
+        match finished.map_err(|why| format!("`init` in [cluster]: {why}"))?.success() {
+            Ok(_) => return Ok(()),
+            Err(why) if begin.elapsed() >= limit => {
+                let seconds = limit.as_secs();
+                return Err(format!(
+                    "`init` in [cluster] has not succeeded within `start_seconds` ({seconds}): {why}"
+                ));
+            }
+            Err(_) => std::thread::sleep(Duration::from_millis(250)),
+        }
+    }
+}
+
 /// Sends a request that concerns the members to the supervisor with this address, and returns the response.
 async fn administer<T: DeserializeOwned>(address: SocketAddr, request: MembersRequest) -> Result<T, String> {
     let exchange = async {
@@ -115,7 +160,11 @@ impl System for DefinedSystem {
     }
 
     fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-        let Definition { processes, cluster, client, members, .. } = &*self.definition;
+        let Definition { cluster, client, members, .. } = &*self.definition;
+        let mut processes = self.application.processes(&self.definition, config.node);
+        for process in processes.iter_mut().filter(|_| self.application.has_assertions()) {
+            process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
+        }
         let variables = Variables::new(&self.definition, config);
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let started =
@@ -123,8 +172,8 @@ impl System for DefinedSystem {
         nodes.insert(config.node, started);
         let spec = NodeSpec {
             variables,
-            processes: processes.clone(),
-            leader: cluster.leader.clone(),
+            processes,
+            leader: cluster.leader.clone().filter(|_| self.application.may_lead(config.node)),
             members: members.clone().map(|definition| MembersSpec {
                 definition,
                 nodes: NodeVariables::of_all(&self.definition, config),
@@ -159,6 +208,28 @@ impl System for DefinedSystem {
             Some(endpoint) => self.driver.connect(ClientEndpoint { process: Some(process), ..endpoint }),
             None => Box::pin(ready(Err(io::Error::other(format!("{node} was never started"))))),
         }
+    }
+
+    fn serves_clients(&self, node: NodeId) -> bool {
+        self.application.serves_clients(node)
+    }
+
+    fn start_stage(&self, node: NodeId) -> usize {
+        self.application.start_stage(node)
+    }
+
+    fn initialize(&self) -> BoxFuture<Result<(), String>> {
+        let (init, limit) = (self.application.init.clone(), self.start_timeout());
+        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let first = nodes.iter().find(|(node, _)| self.serves_clients(**node)).filter(|_| !init.is_empty());
+        let Some(variables) = first.map(|(_, node)| Arc::clone(&node.variables)) else {
+            return Box::pin(ready(Ok(())));
+        };
+        Box::pin(async move {
+            spawn_blocking(move || run_init(&init, &variables, limit))
+                .await
+                .map_err(|error| error.to_string())?
+        })
     }
 
     fn prepare(&self, nodes: Vec<(NodeId, SocketAddr)>) -> BoxFuture<Result<(), String>> {

@@ -1,10 +1,12 @@
 //! Definitions of systems: how to run one node, how clients reach it, and what the system guarantees.
 //! `docs/reference/definitions.md` describes the format.
 
+use crate::application::{self, Application};
 use crate::supervisor::Probe;
 use crate::typed;
 use crate::variables::Variables;
 use cluster::HarnessError;
+use history::NodeId;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -232,14 +234,24 @@ impl Definition {
     /// # Errors
     /// If the text is not a valid definition. The error says where the mistake is and what is expected.
     pub fn parse(text: &str, home: Option<PathBuf>) -> Result<Definition, String> {
-        let mut definition: Definition = toml::from_str(text).map_err(|error| error.to_string())?;
-        definition.home = home;
-        text.clone_into(&mut definition.source);
-        definition.check()?;
-        Ok(definition)
+        Definition { home, ..application::parse(text)? }.checked()
     }
 
-    /// Returns the ports of all processes of a node, by name.
+    /// Sets the number of nodes to that of all roles, and checks the definition.
+    pub(crate) fn checked(mut self) -> Result<Definition, String> {
+        let application = Application::of(&self)?;
+        if !application.roles.is_empty() {
+            self.nodes = u16::try_from(application.roles.names().len()).unwrap_or(u16::MAX);
+        }
+        self.check(&application).map(|()| self)
+    }
+
+    /// Returns what the text of the definition says about roles, clients and operations.
+    pub fn application(&self) -> Application {
+        Application::of(self).unwrap_or_default()
+    }
+
+    /// Returns the ports of all processes, by name.
     pub fn ports(&self) -> BTreeMap<String, u16> {
         self.processes.iter().flat_map(|process| process.ports.clone()).collect()
     }
@@ -249,7 +261,7 @@ impl Definition {
         self.processes.iter().any(|process| process.unit.is_some())
     }
 
-    /// Returns the commands of all processes, probes and client programs, each as a program and its arguments. They show which
+    /// Returns the commands of all processes, probes, client programs and checks, each as a program and its arguments. They show which
     /// programs a virtual machine needs. A shell script among the files of a process counts as the command `sh` with the text
     /// of the script. Every text may contain variables.
     pub fn commands(&self) -> Vec<Vec<String>> {
@@ -263,11 +275,11 @@ impl Definition {
         let of_members =
             self.members.iter().flat_map(|members| [&members.list, &members.add, &members.remove]).cloned();
         let all = of_processes.chain(probes).chain(of_members).chain(self.client.command.clone());
-        all.filter(|command| !command.is_empty()).collect()
+        all.chain(self.application().commands()).filter(|command| !command.is_empty()).collect()
     }
 
     /// Checks what the types do not express, including the variables of all texts.
-    fn check(&self) -> Result<(), String> {
+    fn check(&self, application: &Application) -> Result<(), String> {
         if self.name.is_empty() || !self.name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
         {
             return Err(format!("name = {:?}: use only letters, digits, hyphens, dots and _", self.name));
@@ -278,19 +290,21 @@ impl Definition {
         if !(1..=99).contains(&self.nodes) {
             return Err(format!("nodes = {}: a cluster has 1 to 99 nodes", self.nodes));
         }
-        self.check_names()?;
-        let ports = self.ports();
-        if ports.len() != self.processes.iter().map(|process| process.ports.len()).sum::<usize>() {
-            return Err("two processes have a port of the same name: choose different names".to_owned());
+        for node in NodeId::all(self.nodes) {
+            let processes = application.processes(self, node);
+            check_names(&processes)?;
+            let serves_clients = application.has_client && application.serves_clients(node);
+            check_ports(&processes, Some(&self.client.port).filter(|_| serves_clients))?;
         }
-        if !ports.contains_key(&self.client.port) {
-            let known: Vec<&str> = ports.keys().map(String::as_str).collect();
-            let (port, known) = (&self.client.port, known.join(", "));
-            return Err(format!("clients connect to port {port:?}, but no process has it; ports: {known}"));
+        if !NodeId::all(self.nodes).into_iter().any(|node| application.serves_clients(node)) {
+            check_ports(&[], Some(&self.client.port))?;
         }
-        if self.guarantees.workloads.is_empty() {
+        if self.guarantees.workloads.is_empty() && application.has_client && application.operations.is_empty()
+        {
             let example = "register = \"linearizable\"";
-            return Err(format!("[guarantees] is empty; name a workload, such as {example}"));
+            return Err(format!(
+                "[guarantees] is empty; name a workload, such as {example}, or describe one in [workloads]"
+            ));
         }
         for Process { name, unit, start, restart, stop, env, user, .. } in &self.processes {
             let has_command = !(start.is_empty() && restart.is_empty() && env.is_empty());
@@ -305,33 +319,49 @@ impl Definition {
                 ));
             }
         }
-        self.check_texts()
+        self.check_texts(application)
     }
+}
 
-    /// Checks that no process has the name of another one, or replaces its files.
-    fn check_names(&self) -> Result<(), String> {
-        let (mut names, mut files) = (BTreeSet::new(), BTreeMap::new());
-        for process in &self.processes {
-            let name = &process.name;
-            if name.contains(['/', '\0']) || name.len() > 200 {
+/// Checks that no process of a node has the name of another one, or replaces its files.
+fn check_names(processes: &[Process]) -> Result<(), String> {
+    let (mut names, mut files) = (BTreeSet::new(), BTreeMap::new());
+    for process in processes {
+        let name = &process.name;
+        if name.contains(['/', '\0']) || name.len() > 200 {
+            return Err(format!(
+                "process {name:?}: its name is part of a file name, so use a short one without /"
+            ));
+        }
+        // By its name, the supervisor knows whether a process was started before.
+        if !names.insert(name) {
+            return Err(format!("two processes have the name {name:?}: choose different names"));
+        }
+        for (file, text) in &process.files {
+            if files.insert(file, text).is_some_and(|other| other != text) {
                 return Err(format!(
-                    "process {name:?}: its name is part of a file name, so use a short one without /"
+                    "process {name}: {file:?} would replace the file of another process: choose another name"
                 ));
             }
-            // By its name, the supervisor knows whether a process was started before.
-            if !names.insert(name) {
-                return Err(format!("two processes have the name {name:?}: choose different names"));
-            }
-            for (file, text) in &process.files {
-                if files.insert(file, text).is_some_and(|other| other != text) {
-                    return Err(format!(
-                        "process {name}: {file:?} would replace the file of another process: choose another name"
-                    ));
-                }
-            }
         }
-        Ok(())
     }
+    Ok(())
+}
+
+/// Checks that the ports of a node have different names, and that it has the one for its `clients`.
+fn check_ports(processes: &[Process], clients: Option<&String>) -> Result<(), String> {
+    let ports: BTreeSet<&str> =
+        processes.iter().flat_map(|process| process.ports.keys()).map(String::as_str).collect();
+    if ports.len() != processes.iter().map(|process| process.ports.len()).sum::<usize>() {
+        return Err("two processes have a port of the same name: choose different names".to_owned());
+    }
+    let Some(port) = clients.filter(|port| !ports.contains(port.as_str())) else { return Ok(()) };
+    let known = if ports.is_empty() {
+        String::new()
+    } else {
+        format!("; ports: {}", Vec::from_iter(ports).join(", "))
+    };
+    Err(format!("clients connect to port {port:?}, but no process has it{known}"))
 }
 
 #[cfg(test)]

@@ -2,7 +2,10 @@
 //! communicates with Tribunal. `docs/reference/client-protocol.md` describes them.
 
 use crate::drivers::excerpt;
-use history::{Call, CallKind, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value};
+use crate::variables::NodeVariables;
+use history::{
+    Call, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
+};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -58,6 +61,54 @@ enum Kind {
 /// Returns the line by which a client program is requested to execute a call; `None` if client programs do not support this
 /// kind of call. The program's response repeats `id`.
 pub fn request(id: u64, call: &Call) -> Option<String> {
+    if let Some((name, arguments)) = call.own_text() {
+        return Some(format!("{{\"f\":{},\"id\":{id},\"value\":{arguments}}}\n", Json::from(name)));
+    }
+    let mut line = call_as_json(call)?;
+    line["id"] = json!(id);
+    Some(line.to_string() + "\n")
+}
+
+/// Returns an operation for checks: `f`, `value` and `key` as client programs get them, `type`, and `result` or `error`.
+pub fn operation_as_json(call: &Call, outcome: &Outcome) -> Json {
+    let mut line = call_as_json(call).unwrap_or_else(|| json!({"f": call.kind().name(), "value": null}));
+    let (kind, field, value) = match outcome {
+        Outcome::Ok(reply) => ("ok", "result", result(call, reply)),
+        Outcome::Fail(why) => ("fail", "error", json!(why.to_string())),
+        Outcome::Unknown(why) => ("info", "error", json!(why.to_string())),
+    };
+    (line["type"], line[field]) = (json!(kind), value);
+    line
+}
+
+/// Returns a result as a client program would have written it.
+fn result(call: &Call, reply: &Reply) -> Json {
+    match (reply, call) {
+        (Reply::Done, _) => Json::Null,
+        (Reply::Read(value), _) => json!(value),
+        (Reply::List(values), _) => json!(values),
+        (Reply::Count(count), _) => json!(count),
+        (Reply::Is(is), _) => json!(is),
+        (Reply::Held(token), _) => json!(token),
+        (Reply::Balances(balances), _) => {
+            balances.iter().map(|(key, balance)| (key.0.to_string(), *balance)).collect()
+        }
+        (Reply::Txn(results), Call::Txn { mops }) => {
+            let filled = |(call, result): (&Mop, &MopResult)| match (mop(call), result) {
+                (Some(mop), MopResult::Value(value)) => json!([mop[0], mop[1], value]),
+                (Some(mop), MopResult::List(values)) => json!([mop[0], mop[1], values]),
+                (mop, _) => mop.unwrap_or_default(),
+            };
+            mops.iter().zip(results).map(filled).collect()
+        }
+        (other, _) => other.as_own().unwrap_or_else(|| json!(other)),
+    }
+}
+
+fn call_as_json(call: &Call) -> Option<Json> {
+    if let Some(own) = call.as_own() {
+        return Some(Json::from_iter([("f", own.name.into()), ("value", own.arguments)]));
+    }
     let (f, value) = match call {
         Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => {
             ("read", Json::Null)
@@ -82,11 +133,11 @@ pub fn request(id: u64, call: &Call) -> Option<String> {
         }
         Call::Leader | Call::Watch { .. } | Call::Ledger { .. } | Call::Assign { .. } => return None,
     };
-    let mut line = json!({"id": id, "f": f, "value": value});
+    let mut line = json!({"f": f, "value": value});
     if let Some(key) = call.key() {
         line["key"] = json!(key);
     }
-    Some(line.to_string() + "\n")
+    Some(line)
 }
 
 fn mop(mop: &Mop) -> Option<Json> {
@@ -130,6 +181,24 @@ pub fn outcome(id: u64, call: &Call, line: &str) -> Outcome {
     }
 }
 
+/// Returns the outcome of a call that has failed with this line, if the line names another of the `nodes` to try.
+pub fn redirect(line: &str, nodes: &[NodeVariables]) -> Option<Outcome> {
+    #[derive(Deserialize)]
+    struct Redirected {
+        redirect: String,
+    }
+    let Redirected { redirect } = serde_json::from_str(line).ok()?;
+    // Systems report an address, often with a port.
+    let host = redirect.rsplit_once(':').map_or(&*redirect, |(host, _)| host);
+    let node = nodes.iter().find(|node| node.name == host || node.ip.to_string() == host);
+    Some(Outcome::Fail(match node {
+        Some(node) => FailReason::NotLeader { hint: Some(NodeId(node.id)) },
+        None => {
+            FailReason::Other(format!("the client redirected to {:?}, which is no node", excerpt(&redirect)))
+        }
+    }))
+}
+
 /// Returns whether a line is the response to the request with this id.
 pub fn answers(id: u64, line: &str) -> bool {
     #[derive(Deserialize)]
@@ -169,6 +238,8 @@ pub fn acknowledged(id: u64, line: &str) -> Result<(), String> {
 /// Reads the result of a call; `None` if this kind of call cannot have such a result.
 pub fn reply(call: &Call, value: &Json) -> Option<Reply> {
     Some(match call {
+        _ if call.is_own() && (value.is_null() || *value == no_value()) => Reply::Done,
+        _ if call.is_own() => Reply::own(value),
         Call::Read { .. } | Call::Dequeue { .. } => Reply::Read(register(value)?),
         Call::NextId { .. } => Reply::Read(Some(Value(value.as_i64()?))),
         Call::Elements { .. } | Call::Drain { .. } => Reply::List(list(value)?),
@@ -269,6 +340,29 @@ mod tests {
             assert_eq!(json(&request(id, &call).unwrap()), json(lines[0]));
             assert_eq!(outcome(id, &call, lines[1]).to_string(), expected);
         }
+    }
+
+    #[test]
+    fn operations_of_the_user_have_any_result_and_failures_may_name_another_node() {
+        let buy = Call::own("buy", &json!({"seat": 3}));
+        assert_eq!(request(7, &buy).unwrap().trim(), r#"{"f":"buy","id":7,"value":{"seat":3}}"#);
+        let bought = outcome(7, &buy, r#"{"id":7,"type":"ok","value":{"ticket":"A-3"}}"#);
+        let expected = json!({"f": "buy", "value": {"seat": 3}, "type": "ok", "result": {"ticket": "A-3"}});
+        assert_eq!(operation_as_json(&buy, &bought), expected);
+        assert_eq!(outcome(7, &buy, r#"{"id":7,"type":"ok"}"#), Outcome::Ok(Reply::Done));
+        let line = r#"{"id":1,"type":"ok","value":[["r",3,[1,2]],["append",3,5]]}"#;
+        let result = operation_as_json(&txn(), &outcome(1, &txn(), line))["result"].to_string();
+        assert_eq!(result, r#"[["r",3,[1,2]],["append",3,5]]"#);
+        let nodes =
+            [NodeVariables { id: 4, name: "app2".to_owned(), ip: [10, 0, 0, 4].into(), port: [].into() }];
+        let to = |node: &str| {
+            redirect(&json!({"type": "fail", "redirect": node}).to_string(), &nodes).unwrap().redirect()
+        };
+        assert_eq!(
+            ["app2", "10.0.0.4", "10.0.0.4:80", "app3"].map(to),
+            [Some(NodeId(4)), Some(NodeId(4)), Some(NodeId(4)), None]
+        );
+        assert_eq!(redirect(r#"{"type":"fail","redirect":null}"#, &nodes), None);
     }
 
     #[test]

@@ -4,6 +4,8 @@
 //! has a definition in TOML. Its clients use one of the drivers, or a program in any language. Nothing here depends on
 //! hosts or faults.
 
+mod application;
+pub mod command;
 mod defined;
 mod definition;
 pub mod drivers;
@@ -14,8 +16,10 @@ pub mod supervisor;
 mod typed;
 mod variables;
 
+pub use application::{Application, Balance, NODES_OF};
 pub use defined::DefinedSystem;
 pub use definition::{Definition, SHIPPED_DEFINITIONS};
+pub use json_lines::operation_as_json;
 pub use reference::ReferenceSystem;
 pub use variables::{NodeVariables, Variables};
 
@@ -39,6 +43,15 @@ impl SystemSpec {
         match self {
             SystemSpec::Protocol(info) => info.name,
             SystemSpec::Defined(definition) => &definition.name,
+        }
+    }
+
+    /// Returns what the system's definition says about roles, clients and operations.
+    pub fn application(&self) -> Application {
+        if let SystemSpec::Defined(definition) = self {
+            definition.application()
+        } else {
+            Application::default()
         }
     }
 
@@ -71,14 +84,20 @@ impl SystemSpec {
         };
         for setting in settings {
             let (key, value) = option(setting).map_err(|why| refused(setting, why))?;
-            let known: Vec<&str> = definition.settings.keys().map(String::as_str).collect();
-            if !known.contains(&key) {
+            let roles = definition.application().roles;
+            let sizes = roles.iter().map(|(role, _)| format!("{NODES_OF}{role}"));
+            let own = definition.settings.keys().filter(|name| !name.starts_with(NODES_OF));
+            let known: Vec<String> = own.cloned().chain(sizes).collect();
+            if !known.iter().any(|name| name == key) {
                 let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
                 let why = format!("{} has no setting {key:?}; its settings: {known}", definition.name);
                 return Err(refused(setting, why));
             }
             let value = serde_json::to_value(value).map_err(|error| refused(setting, error.to_string()))?;
             definition.settings.insert(key.to_owned(), value);
+            if key.starts_with(NODES_OF) {
+                definition = definition.checked().map_err(|why| refused(setting, why))?;
+            }
         }
         for setting in client {
             let (key, value) = option(setting).map_err(|why| refused(setting, why))?;

@@ -1,16 +1,17 @@
 //! The variables of a definition, and their values for one node.
 
+use crate::application::Application;
 use crate::definition::{Definition, Process};
-use cluster::NodeConfig;
+use cluster::{NodeConfig, Roles};
 use history::NodeId;
 use minijinja::{Environment, UndefinedBehavior};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The names of all variables, for error messages.
-const NAMES: &str = "id, name, ip, port.NAME, data, dir, home, n, nodes, peers, first, joins, settings.NAME; in \
+const NAMES: &str = "id, name, ip, port.NAME, data, dir, home, n, nodes, peers, first, joins, role, roles.NAME, settings.NAME; in \
                      the commands of [members] also node";
 
 /// The variables that describe one node in the templates of a definition.
@@ -18,7 +19,7 @@ const NAMES: &str = "id, name, ip, port.NAME, data, dir, home, n, nodes, peers, 
 pub struct NodeVariables {
     /// The node's number, from 1.
     pub id: u16,
-    /// The node's name, such as `n1`.
+    /// The node's name, such as `n1`, or `app1` for a node of the role `app`.
     pub name: String,
     /// The node's IP address.
     pub ip: IpAddr,
@@ -56,7 +57,13 @@ struct Context<'a> {
     dir: &'a PathBuf,
     home: &'a PathBuf,
     n: usize,
-    nodes: &'a [NodeVariables],
+    /// The nodes of the same role.
+    nodes: &'a [&'a NodeVariables],
+    role: &'a str,
+    roles: &'a BTreeMap<&'a str, Vec<&'a NodeVariables>>,
+    /// The file with the operations, for checks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    history: Option<&'a Path>,
     peers: Vec<&'a NodeVariables>,
     first: Option<&'a NodeVariables>,
     joins: u32,
@@ -67,17 +74,19 @@ struct Context<'a> {
 }
 
 impl NodeVariables {
+    fn new(definition: &Definition, application: &Application, node: NodeId, ip: IpAddr) -> NodeVariables {
+        let port =
+            application.processes(definition, node).into_iter().flat_map(|process| process.ports).collect();
+        NodeVariables { id: node.0, name: application.roles.name(node), ip, port }
+    }
+
     /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in the order of their
     /// numbers. Not all of them have to be members.
     pub fn of_all(definition: &Definition, config: &NodeConfig) -> Vec<NodeVariables> {
-        let ports = definition.ports();
+        let application = definition.application();
         let address = |id: u16, ip: IpAddr| if ip.is_loopback() { loopback(config.parent, id) } else { ip };
-        let node = |id: u16, ip: IpAddr| NodeVariables {
-            id,
-            name: format!("n{id}"),
-            ip: address(id, ip),
-            port: ports.clone(),
-        };
+        let node =
+            |id: u16, ip: IpAddr| NodeVariables::new(definition, &application, NodeId(id), address(id, ip));
         let peers = config.peers.iter().map(|(peer, address)| node(peer.0, address.ip()));
         let mut nodes: Vec<NodeVariables> = peers.chain([node(config.node.0, config.listen)]).collect();
         nodes.sort_by_key(|node| node.id);
@@ -104,6 +113,39 @@ impl Variables {
         }
     }
 
+    /// Returns the values for each node of a cluster with these addresses, as commands see them that run where clients run.
+    /// `dir` is a directory for their files.
+    pub fn of_cluster(definition: &Definition, addresses: &[(NodeId, IpAddr)], dir: &Path) -> Vec<Variables> {
+        let application = definition.application();
+        let nodes =
+            addresses.iter().map(|(node, ip)| NodeVariables::new(definition, &application, *node, *ip));
+        let nodes: Vec<NodeVariables> = nodes.collect();
+        let of_node = |node: &NodeVariables| Variables {
+            node: node.clone(),
+            data: dir.to_owned(),
+            dir: dir.to_owned(),
+            home: definition.home.clone().unwrap_or_else(|| dir.to_owned()),
+            nodes: nodes.clone(),
+            joins: 0,
+            settings: definition.settings.clone(),
+        };
+        nodes.iter().map(of_node).collect()
+    }
+
+    /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything is started.
+    pub fn imaginary(definition: &Definition) -> Vec<Variables> {
+        let address = |node: NodeId| (node, IpAddr::V4(Ipv4Addr::new(10, 0, 0, node.0 as u8)));
+        let addresses: Vec<_> = NodeId::all(definition.nodes.max(1)).into_iter().map(address).collect();
+        Variables::of_cluster(definition, &addresses, Path::new("/dir"))
+    }
+
+    /// Returns the nodes by role. Without roles, all have the role `n`.
+    pub fn roles(&self) -> BTreeMap<&str, Vec<&NodeVariables>> {
+        let mut roles: BTreeMap<&str, Vec<&NodeVariables>> = BTreeMap::new();
+        self.nodes.iter().for_each(|node| roles.entry(Roles::in_name(&node.name)).or_default().push(node));
+        roles
+    }
+
     /// Returns the text with its variables, such as `{{ port.client }}`, replaced by their values.
     ///
     /// # Errors
@@ -118,6 +160,25 @@ impl Variables {
     /// # Errors
     /// If the text is not a valid template, or has an unknown variable.
     pub fn render_for(&self, text: &str, subject: Option<&NodeVariables>) -> Result<String, String> {
+        self.render_with(text, subject, None)
+    }
+
+    /// Like [`Variables::render_all`], with a value for the variable `history`.
+    ///
+    /// # Errors
+    /// If a text is not a valid template, or has an unknown variable.
+    pub fn render_check(&self, texts: &[String], history: Option<&Path>) -> Result<Vec<String>, String> {
+        texts.iter().map(|text| self.render_with(text, None, history)).collect()
+    }
+
+    fn render_with(
+        &self,
+        text: &str,
+        subject: Option<&NodeVariables>,
+        history: Option<&Path>,
+    ) -> Result<String, String> {
+        let (role, roles) = (Roles::in_name(&self.node.name), self.roles());
+        let nodes = roles.get(role).map_or(&[][..], Vec::as_slice);
         let mut environment = Environment::new();
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
         environment.set_keep_trailing_newline(true);
@@ -128,10 +189,13 @@ impl Variables {
             data: &self.data,
             dir: &self.dir,
             home: &self.home,
-            n: self.nodes.len(),
-            nodes: &self.nodes,
-            peers: self.nodes.iter().filter(|node| node.id != self.node.id).collect(),
-            first: self.nodes.first(),
+            n: nodes.len(),
+            nodes,
+            role,
+            roles: &roles,
+            history,
+            peers: nodes.iter().copied().filter(|node| node.id != self.node.id).collect(),
+            first: nodes.first().copied(),
             joins: self.joins,
             subject,
             settings: &self.settings,
@@ -171,30 +235,17 @@ fn shortened(text: &str) -> String {
 impl Definition {
     /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before anything
     /// is started.
-    pub(crate) fn check_texts(&self) -> Result<(), String> {
-        let node = |id: u16| NodeVariables {
-            id,
-            name: format!("n{id}"),
-            ip: IpAddr::V4(Ipv4Addr::new(10, 0, 0, id as u8)),
-            port: self.ports(),
-        };
-        let nodes: Vec<NodeVariables> = (1..=self.nodes.max(1)).map(node).collect();
-        for own in &nodes {
-            let variables = Variables {
-                node: own.clone(),
-                data: PathBuf::from("/data"),
-                dir: PathBuf::from("/dir"),
-                home: PathBuf::from("/home"),
-                nodes: nodes.clone(),
-                joins: 0,
-                settings: self.settings.clone(),
-            };
-            for process in &self.processes {
-                variables.check(process).map_err(|why| format!("process {}: {why}", process.name))?;
+    pub(crate) fn check_texts(&self, application: &Application) -> Result<(), String> {
+        for variables in Variables::imaginary(self) {
+            let node = NodeId(variables.node.id);
+            for process in application.processes(self, node) {
+                variables.check(&process).map_err(|why| format!("process {}: {why}", process.name))?;
             }
-            let mut texts = self.client.command.iter().flatten();
-            texts.try_for_each(|text| variables.render(text).map(drop))?;
-            if let Some(leader) = &self.cluster.leader {
+            if application.serves_clients(node) {
+                variables.render_all(self.client.command.as_deref().unwrap_or_default())?;
+                variables.render_all(&application.init).map_err(|why| format!("[cluster] init: {why}"))?;
+            }
+            if let Some(leader) = self.cluster.leader.as_ref().filter(|_| application.may_lead(node)) {
                 leader.validate(&variables).map_err(|why| format!("[cluster] leader: {why}"))?;
             }
             if let Some(members) = &self.members {

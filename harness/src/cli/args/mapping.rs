@@ -1,6 +1,6 @@
-//! The options that stand beside the public structs of arguments, whose fields are fixed: those for a mapping, and `--json`.
+//! The options that stand beside the public structs of arguments, whose fields are fixed: those for a mapping, `--json`, and a few others.
 
-use crate::cli::args::Args;
+use crate::cli::args::{Args, of_runs};
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches};
 use cluster::HarnessError;
 use history::formats::{Mapping, decode_text};
@@ -51,15 +51,52 @@ fn json() -> Arg {
     Arg::new(JSON).long("json").action(ArgAction::SetTrue).help(help).help_heading(None::<&str>)
 }
 
+const SUITE: &str = "command";
+
+fn suite() -> Arg {
+    let help = "Test suite or job that must succeed under faults, in place of a workload";
+    Arg::new(SUITE).value_name("COMMAND").num_args(1..).last(true).help(help).help_heading(None::<&str>)
+}
+
+/// Returns the command after the `--` of `test`.
+pub fn suite_of(matches: &ArgMatches) -> Vec<String> {
+    let words = matches.subcommand_matches("test").and_then(|options| options.get_many::<String>(SUITE));
+    words.into_iter().flatten().cloned().collect()
+}
+
+const EXAMPLE: &str = "example";
+
+fn example() -> Arg {
+    let help = "Example to write: a key-value service, or a shop with PostgreSQL, Redis and a load balancer";
+    Arg::new(EXAMPLE)
+        .long(EXAMPLE)
+        .value_name("NAME")
+        .value_parser(["kv", "shop"])
+        .default_value("kv")
+        .help(help)
+}
+
+/// Returns the `--example` of `init`.
+pub fn example_of(matches: &ArgMatches) -> &str {
+    matches
+        .subcommand_matches("init")
+        .and_then(|options| options.get_one::<String>(EXAMPLE))
+        .map_or("kv", String::as_str)
+}
+
 /// Returns whether one of those commands has `--json`.
 pub fn wants_json(matches: &ArgMatches) -> bool {
     matches.subcommand().is_some_and(|(name, options)| REPORTING.contains(&name) && options.get_flag(JSON))
 }
 
-/// Returns the whole command line of the program: that of [`Args`], the options of `check` for a mapping, and `--json`.
+/// Returns the whole command line of the program: that of [`Args`], and the options of this module.
 pub fn command() -> clap::Command {
     Args::command().mut_subcommands(|command| match command.get_name() {
-        "check" => <MappingArgs as clap::Args>::augment_args(command),
+        "check" => <MappingArgs as clap::Args>::augment_args(command).arg(
+            of_runs::trust().help("Run the checks that the definition of a downloaded or copied run names"),
+        ),
+        "test" => command.arg(json()).arg(suite()),
+        "init" => command.arg(example()),
         name if REPORTING.contains(&name) => command.arg(json()),
         _ => command,
     })

@@ -224,7 +224,7 @@ pub struct TestArgs {
     /// Where to run the nodes
     #[arg(long, value_enum, default_value = "auto", value_name = "TARGET", help_heading = "Where it runs")]
     pub on: Target,
-    /// Number of nodes [default: 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster
+    /// Number of nodes [default: 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster. With roles, such as app=3
     #[arg(
         long,
         alias = "node-count",

@@ -230,7 +230,7 @@ fn age(text: &str) -> Result<Duration, String> {
 const TRUST: &str = "trust";
 
 /// Returns the option `--trust`. It is no field of the commands' arguments, because those are public and exhaustive.
-fn trust() -> Arg {
+pub fn trust() -> Arg {
     Arg::new(TRUST).long(TRUST).action(ArgAction::SetTrue).help(
         "Use the definition, programs, images and hosts that a downloaded or copied run names, without a question",
     )

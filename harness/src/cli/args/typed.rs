@@ -54,6 +54,14 @@ fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
             continue;
         };
         let given = given.to_str().map_or(given.clone(), |text| value(arg, text).into());
+        let sizes = given.to_str().filter(|text| arg.get_id() == "nodes" && text.contains('='));
+        if let Some(sizes) = sizes.filter(|_| command.get_arguments().any(|arg| arg.get_id() == "set")) {
+            // The size of a role is a setting of the definition.
+            normal.extend(
+                sizes.split(',').map(|size| format!("--set={}{}", systems::NODES_OF, size.trim()).into()),
+            );
+            continue;
+        }
         match nemesis.filter(|_| arg.get_id() == "nemesis") {
             Some(at) => [",".into(), given].iter().for_each(|part: &OsString| normal[at].push(part)),
             None if attached.is_some() => {

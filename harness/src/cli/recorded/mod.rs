@@ -1,4 +1,5 @@
 //! Runs that were recorded earlier, perhaps by a stranger.
 
+pub mod checks_again;
 pub mod run;
 pub mod trust;

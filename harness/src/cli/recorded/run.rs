@@ -88,7 +88,7 @@ fn is_in_own_run(path: &Path, portable: &Portable) -> bool {
 }
 
 /// Replaces the paths of files that the run has copies of, and takes what it leaves open from the environment.
-fn on_this_machine(mut spec: TestSpec, run: &Path) -> TestSpec {
+pub fn on_this_machine(mut spec: TestSpec, run: &Path) -> TestSpec {
     for (file, name) in spec.files().into_iter().filter(|(_, name)| run.join(name).exists()) {
         *file = run.join(name);
     }

@@ -20,6 +20,7 @@ fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
     let chooses_binary =
         engine.program.is_some_and(|file| Some(file.into()) != env::var_os(STATIC_BINARY_VARIABLE));
     let arguments = [
+        (!spec.command.is_empty(), "a command"),
         (!spec.set.is_empty(), "--set"),
         (!spec.client_option.is_empty(), "--client-option"),
         (matches!(spec.on, Target::Vm(VmOptions { kernel: Some(_), .. })), "--kernel"),

@@ -1,7 +1,7 @@
 //! Finds the time of `--until` in a recorded run.
 
-use crate::check::analyze::{self, CheckSpec};
 use crate::check::fault_results::fault_attempts;
+use crate::check::rules;
 use crate::cli::args::stop_time::{StopEvent, StopTime};
 use crate::cli::recorded::run::RecordedRun;
 use crate::cli::terminal;
@@ -53,8 +53,8 @@ impl StopEvent {
     fn find(self, run: &RecordedRun, history: &History) -> Result<Vec<(Time, String)>, HarnessError> {
         Ok(match self {
             StopEvent::Anomaly => {
-                let (time, memory) = (run.spec.time_budget, analyze::DEFAULT_MEMORY_LIMIT);
-                let analysis = analyze::analyze_history(history, &CheckSpec::of(&run.test), time, memory)?;
+                let analysis =
+                    rules::analyze_run(&run.run_directory, &run.test, history, run.spec.time_budget)?;
                 let anomalies = analysis.reports.iter().flat_map(|report| &report.anomalies);
                 let begun = anomalies.filter_map(|anomaly| {
                     let first = history.entries().get(*anomaly.events.first()?)?;

@@ -6,7 +6,8 @@
 
 mod pages;
 
-use crate::check::analyze::{self, CheckSpec};
+use crate::check::analyze::{self, Analysis};
+use crate::check::rules;
 use crate::cli::args::ServeArgs;
 use crate::cli::exit::Exit;
 use crate::cli::sweep::kept_runs;
@@ -225,13 +226,10 @@ fn run_page(args: &ServeArgs, run: &ListedRun) -> PageResponse {
     if let Some(file) = outside(args, &run.run_directory.path, LOG_DEPTH) {
         return refused(&file);
     }
-    let spec = CheckSpec::of(&run.test);
-    let checked = analyze::analyze_with_history(
-        &run.run_directory.history_path(),
-        &spec,
-        LIVE_BUDGET,
-        analyze::DEFAULT_MEMORY_LIMIT,
-    );
+    let checked = analyze::read(&run.run_directory.history_path()).and_then(|(history, torn)| {
+        let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, LIVE_BUDGET)?;
+        Ok((Analysis { torn, ..analysis }, history))
+    });
     let page = checked.map_err(|error| error.to_string()).and_then(|(analysis, history)| {
         let page = results::page(&run.run_directory, &run.test).render(&analysis, &history);
         page.map_err(|error| error.to_string())

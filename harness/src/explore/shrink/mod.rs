@@ -96,6 +96,8 @@ pub struct Search {
     pub best: Candidate,
     /// What all runs share.
     base: Test,
+    /// Whether the definition fixes the number of nodes.
+    has_roles: bool,
     /// The number of runs that may end without the anomaly before a candidate is given up; `None` to choose it by the
     /// candidate.
     tries: Option<u32>,
@@ -147,6 +149,7 @@ impl Search {
             recorded_parts: found_anomaly::parts_of(&whole, report, &anomaly.name, history),
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
             best: whole,
+            has_roles: !file.application.nodes.is_empty(),
             base: test.with(without_parts),
             tries: limits.tries,
             limit: checkers::Budget::new(limits.time.unwrap_or(time_budget), 0).deadline,
@@ -268,7 +271,7 @@ impl Search {
     fn leave_out_nodes(&mut self) {
         let changes_members =
             |step: &nemesis::PlanStep| matches!(step.intent, Intent::Fault(Fault::Members { .. }));
-        if !self.best.faults.iter().any(changes_members) {
+        if !self.has_roles && !self.best.faults.iter().any(changes_members) {
             let mut sizes = 1..self.best.nodes;
             sizes.find(|nodes| {
                 let fewer = self.best.clone().with_nodes(*nodes);

@@ -42,6 +42,8 @@ pub struct ReportPage {
     pub title: String,
     /// Properties of the run, such as its seed, by name.
     pub facts: Vec<(&'static str, String)>,
+    /// The names of the nodes, if they have roles.
+    pub names: Vec<String>,
     /// The command that repeats the run; `None` if it is not known.
     pub reproduce: Option<String>,
     /// The number of clients; `None` if it is not known.
@@ -64,6 +66,10 @@ impl ReportPage {
     /// # Errors
     /// If the data for the page is too large or cannot be compressed.
     pub fn render(&self, analysis: &Analysis, history: &History) -> io::Result<String> {
+        history::naming::with_nodes(&self.names, || self.html(analysis, history))
+    }
+
+    fn html(&self, analysis: &Analysis, history: &History) -> io::Result<String> {
         let window = Window::of(history, &analysis.reports);
         let columns = Columns::new(history, &window, &analysis.reports, &self.observations.messages);
         let meta = self.meta(analysis, history, &window, &columns).to_string();
@@ -120,6 +126,7 @@ impl ReportPage {
             "messages": columns.messages(),
             "kinds": columns.kinds,
             "nodes": self.nodes(analysis, history, columns),
+            "names": self.names,
             "phases": phases.collect::<Vec<_>>(),
             "exits": exits.collect::<Vec<_>>(),
             "leaders": leaders.collect::<Vec<_>>(),

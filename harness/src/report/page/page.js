@@ -16,6 +16,7 @@ const dark = matchMedia("(prefers-color-scheme: dark)");
 const $ = (id) => document.getElementById(id);
 let colours = dark.matches ? DARK : LIGHT;
 let meta, ops, messages, lanes, marked = [], moment = null, selected = -1;
+const nameOf = (node) => meta.names[node - 1] ?? `n${node}`;
 
 /** Creates an element; strings among the children become text. */
 function make(tag, attributes = {}, ...children) {
@@ -178,7 +179,7 @@ function layout() {
   }
   if (meta.clocks.length) tracks.push({ name: "clock offset", height: 46, draw: drawClocks });
   if (rowsOfNodes) {
-    tracks.push({ rows: meta.nodes.map((node) => `node n${node}`), height: NODE_ROW * rowsOfNodes + 4, draw: drawNodes });
+    tracks.push({ rows: meta.nodes.map((node) => `node ${nameOf(node)}`), height: NODE_ROW * rowsOfNodes + 4, draw: drawNodes });
   }
   tracks.push({ name: meta.clients ? "clients" : "processes", height: laneHeight * lanes.count + 4, draw: drawLanes, laneHeight });
   let top = 0;
@@ -333,7 +334,7 @@ function drawFaults(track) {
     pen.setLineDash(fault.result === "doubtful" ? [3, 3] : []);
     pen.strokeRect(from + 0.5, track.top + 1.5, to - from - 1, track.height - 3);
     pen.setLineDash([]);
-    label([fault.fault, `${fault.kind} ${fault.nodes.map((node) => `n${node}`).join(" ")}`], from, to, track.top + track.height / 2);
+    label([fault.fault, `${fault.kind} ${fault.nodes.map(nameOf).join(" ")}`], from, to, track.top + track.height / 2);
   }
 }
 
@@ -411,7 +412,7 @@ function listLogs() {
   if (!meta.logs.length || !$("logs")) return;
   listing = setTimeout(() => {
     const first = logsFrom(view.from), last = logsFrom(view.to), shown = meta.logs.slice(first, Math.min(last, first + 200));
-    $("logs").replaceChildren(...shown.map(([time, node, text]) => make("tr", {}, make("td", { class: "number" }, `${time.toFixed(3)} s`), make("td", {}, `n${node}`), make("td", {}, text))));
+    $("logs").replaceChildren(...shown.map(([time, node, text]) => make("tr", {}, make("td", { class: "number" }, `${time.toFixed(3)} s`), make("td", {}, nameOf(node)), make("td", {}, text))));
     $("lines").textContent = `${last - first} log lines in view` + (last - first > 200 ? ", the first 200 of them" : "");
   }, 200);
 }
@@ -642,7 +643,7 @@ function nodeStates({ nodes, period }) {
   const when = period[0] === period[1] ? `at ${period[0]}` : `from ${period[0]} to ${period[1]}`;
   return make("div", { id: "nodes" }, make("h3", {}, `The nodes involved, ${when}`), make("div", { class: "scroll" }, make("table", {},
     make("tr", {}, make("th", {}, "node"), columns.map(([, name]) => make("th", {}, name))),
-    nodes.map((state) => make("tr", {}, make("td", {}, `n${state.node}`), columns.map(([field]) => cell(state, field)))))));
+    nodes.map((state) => make("tr", {}, make("td", {}, nameOf(state.node)), columns.map(([field]) => cell(state, field)))))));
 }
 
 function anomalies() {

@@ -2,10 +2,11 @@
 #![expect(unsafe_code, reason = "namespaces, and what must happen between fork and exec")]
 
 use super::namespace::{Namespace, unshare};
-use std::ffi::CStr;
+use std::ffi::{CStr, CString};
 use std::io::{self, PipeReader, Read, pipe};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus};
 use std::ptr::{null, null_mut};
 
@@ -63,6 +64,17 @@ impl IsolatedProcess {
             Err(_) => ended,
         })
     }
+}
+
+/// Makes this process and its future children see `file` as `/etc/hosts`. No other process is affected.
+///
+/// # Errors
+/// If this process has several threads, or may not mount.
+pub fn use_hosts_file(file: &Path) -> io::Result<()> {
+    unshare(libc::CLONE_NEWNS)?;
+    // Later mounts of others are still seen here.
+    mount(c"none", c"/", null(), libc::MS_REC | libc::MS_SLAVE)?;
+    mount(&CString::new(file.as_os_str().as_encoded_bytes())?, c"/etc/hosts", null(), libc::MS_BIND)
 }
 
 /// Makes mounts in this mount namespace invisible outside.

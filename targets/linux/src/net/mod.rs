@@ -35,7 +35,7 @@ pub use impaired::impairment::{FrameCounts, Impairment};
 pub use impaired::switch::MachinePair;
 pub use input_filter::InputFilter;
 pub use input_filter_check::check_input_filter;
-pub use isolated_process::IsolatedProcess;
+pub use isolated_process::{IsolatedProcess, use_hosts_file};
 pub use links::{End, Links, Mac};
 pub use namespace::Namespace;
 pub use netlink::NetError;

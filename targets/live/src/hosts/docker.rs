@@ -268,6 +268,7 @@ impl Hosts for ContainerHosts {
         add("mount", format!("type=bind,source={directory},target={directory}"));
         add("log-driver", "none".to_owned());
         add("env", format!("{}={}", LEASE.0, LEASE.1));
+        add("env", format!("{}=1", cluster::OWN_HOSTS_FILE));
         launch.env.iter().for_each(|(name, value)| add("env", format!("{name}={value}")));
         let unconfined = docker::selinux_args().into_iter().flatten();
         let args = ["run", "--rm"].into_iter().chain(unconfined).map(str::to_owned).chain(args);

@@ -1,6 +1,5 @@
 //! Processes on this machine, with a proxy on every link between them.
 
-use super::tether::Tether;
 use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, runtime};
 use crate::link::ProxiedLink;
 use crate::network::Network;
@@ -8,6 +7,7 @@ use crate::proxy::proxies::Proxies;
 use crate::{process, proxy};
 use cluster::{Framing, HarnessError, Ports};
 use history::{NodeId, Rng};
+use linux::tether::Tether;
 use nix::unistd::Pid;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -59,7 +59,7 @@ impl Hosts for LocalHosts {
 
     fn spawn(&self, _: NodeId, mut command: Command) -> io::Result<Box<dyn ChildProcess>> {
         let child = command.spawn()?;
-        let tether = Tether::hold(ChildProcess::pid(&child));
+        let tether = Tether::hold(child.id());
         if let Err(why) = &tether {
             tracing::warn!("process {} may keep running if this program is killed: {why}", child.id());
         }

@@ -7,8 +7,6 @@ mod local;
 mod netns;
 #[cfg(feature = "ssh")]
 mod ssh;
-pub(crate) mod tether;
-
 pub use docker::{ContainerizedSystem, DockerOptions, DockerPlatform};
 pub use external::CONTAINERS_RUN_NODES;
 pub use local::LocalPlatform;

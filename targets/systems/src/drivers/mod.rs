@@ -19,13 +19,14 @@ mod sql;
 mod tls;
 mod zookeeper;
 
-use crate::definition::ClientDefinition;
+use crate::definition::{ClientDefinition, Definition};
 use crate::variables::Variables;
 use cluster::{BoxFuture, Connecting};
 use history::{CallKind, FailReason, NodeId, ProcessId};
 use nix::libc::POLLRDHUP;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -92,6 +93,59 @@ pub const DRIVERS: &[&str] = &["etcd", "http", "mysql", "nats", "postgres", "red
 /// # Errors
 /// If there is no such driver, or an option is invalid.
 pub fn driver(client: &ClientDefinition, program: &Path) -> Result<Arc<dyn Driver>, String> {
+    create(client, program, &BTreeMap::new(), &RunFacts::default())
+}
+
+/// What client programs learn about a run.
+#[derive(Debug, Clone, Default)]
+pub struct RunFacts {
+    /// The name of the workload.
+    pub workload: Option<String>,
+    /// The seed.
+    pub seed: Option<u64>,
+}
+
+/// Returns the driver of a definition, which also executes the operations of its `[workloads]`.
+///
+/// # Errors
+/// Those of [`driver`], and if the driver cannot execute these operations.
+pub fn driver_of(definition: &Definition, program: &Path, run: &RunFacts) -> Result<Arc<dyn Driver>, String> {
+    let (application, client) = (definition.application(), &definition.client);
+    if !application.operations.is_empty()
+        && client.command.is_none()
+        && client.driver.as_deref() != Some("http")
+    {
+        return Err(
+            "the operations of [workloads] need a [client] with `command`, or with driver = \"http\""
+                .to_owned(),
+        );
+    }
+    if !application.has_client && client.driver.is_none() && client.command.is_none() {
+        return Ok(Arc::new(NoClient));
+    }
+    create(client, program, &application.operations, run)
+}
+
+/// The driver of a definition without `[client]`.
+struct NoClient;
+
+impl Driver for NoClient {
+    fn serves(&self) -> Vec<CallKind> {
+        Vec::new()
+    }
+
+    fn connect(&self, _: ClientEndpoint) -> Connecting {
+        Box::pin(ready(Err(io::Error::other("the definition has no [client]"))))
+    }
+}
+
+/// `own` has the operations of the definition, each with the names of its arguments.
+fn create(
+    client: &ClientDefinition,
+    program: &Path,
+    own: &BTreeMap<String, BTreeSet<String>>,
+    run: &RunFacts,
+) -> Result<Arc<dyn Driver>, String> {
     let is_tls =
         |key: &&String| ["tls", "ssl", "https"].iter().any(|word| key.to_ascii_lowercase().starts_with(word));
     let has_tls = matches!(client.driver.as_deref(), Some("etcd" | "http"));
@@ -107,10 +161,10 @@ pub fn driver(client: &ClientDefinition, program: &Path) -> Result<Arc<dyn Drive
         }
         (None, Some(command)) => {
             no_options(client)?;
-            Ok(Arc::new(program::ClientProgram::new(command.clone(), program.to_owned())))
+            Ok(Arc::new(program::ClientProgram::new(command.clone(), program.to_owned()).of_run(run)))
         }
         (Some("etcd"), None) => Ok(Arc::new(options::<etcd::Etcd>(client)?)),
-        (Some("http"), None) => Ok(Arc::new(http::Http::new(options(client)?)?)),
+        (Some("http"), None) => Ok(Arc::new(http::Http::new(options(client)?, own)?)),
         (Some("mysql"), None) => Ok(Arc::new(options::<mysql::MySql>(client)?)),
         (Some("nats"), None) => Ok(Arc::new(options::<nats::Nats>(client)?)),
         (Some("postgres"), None) => Ok(Arc::new(options::<postgres::Postgres>(client)?)),
@@ -124,9 +178,9 @@ pub fn driver(client: &ClientDefinition, program: &Path) -> Result<Arc<dyn Drive
 fn no_options(client: &ClientDefinition) -> Result<(), String> {
     match client.options.keys().next() {
         None => Ok(()),
-        Some(key) => {
-            Err(format!("[client] has an unknown field {key:?}; known are driver, command and port"))
-        }
+        Some(key) => Err(format!(
+            "[client] has an unknown field {key:?}; known are driver, command, port, role and balance"
+        )),
     }
 }
 

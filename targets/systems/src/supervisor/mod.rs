@@ -6,6 +6,7 @@
 
 mod journal;
 mod members;
+mod names;
 mod probe;
 mod unit;
 mod user;
@@ -47,6 +48,10 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The directory for temporary files, in the node's directory.
 const TEMPORARY: &str = "tmp";
+/// The variable with the file to which the libraries of Antithesis write assertions. If a process has it without a value, it gets one.
+pub(crate) const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+/// The directory with these files, in the node's directory.
+pub const ASSERTIONS_FOLDER: &str = "assertions";
 /// How often the reason is logged why a process is not ready.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -108,7 +113,6 @@ pub fn supervise(args: &SuperviseArgs) -> ExitCode {
 /// Prepares this process, and reads what it is to run.
 fn start(args: &SuperviseArgs) -> Result<(NodeSpec, Lease), String> {
     node::exit_with_parent(args.parent).map_err(|error| error.to_string())?;
-    let lease = Lease::begin(args.lease_ms.map(Duration::from_millis)).map_err(|error| error.to_string())?;
     let mut spec: NodeSpec = serde_json::from_str(&args.spec)
         .map_err(|error| format!("the argument of `tribunal supervise` is not of this release: {error}"))?;
     let Variables { home, dir, .. } = &mut spec.variables;
@@ -121,6 +125,13 @@ fn start(args: &SuperviseArgs) -> Result<(NodeSpec, Lease), String> {
         );
         home.clone_from(dir);
     }
+    // Before any thread is started.
+    if let Err(error) = names::resolve(&spec.variables) {
+        eprintln!(
+            "names of nodes do not resolve here ({error}); use variables such as roles.NAME[0].ip, or --on netns"
+        );
+    }
+    let lease = Lease::begin(args.lease_ms.map(Duration::from_millis)).map_err(|error| error.to_string())?;
     Ok((spec, lease))
 }
 
@@ -282,10 +293,22 @@ impl NodeSpec {
         for (name, value) in &process.env {
             command.env(name, self.variables.render(value)?);
         }
+        if process.env.get(ASSERTIONS_VARIABLE).is_some_and(String::is_empty) {
+            command.env(ASSERTIONS_VARIABLE, self.new_assertions_file(process)?);
+        }
         if let Some(user) = self.user(process)? {
             command.uid(user.uid).gid(user.gid);
         }
         Ok(command)
+    }
+
+    /// Creates a file for the assertions of one start of a process: some libraries empty the file that they get.
+    fn new_assertions_file(&self, process: &Process) -> Result<PathBuf, String> {
+        let folder = self.variables.dir.join(ASSERTIONS_FOLDER);
+        let file = folder.join(format!("{}.jsonl", fs::read_dir(&folder).map_or(0, Iterator::count) + 1));
+        let created = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, ""));
+        created.map_err(|error| format!("cannot create {}: {error}", file.display()))?;
+        self.change_owner(process, &file).map(|()| file)
     }
 
     /// Returns the user that runs a process, if it is another one. Only root can change the user.
@@ -334,9 +357,9 @@ impl NodeSpec {
     /// Announces the addresses, and reports the status from now on. `clocks` are those of the node's processes.
     fn announce(&self, mut clocks: Vec<ClockObserver>, lease: Lease) -> io::Result<()> {
         let ip = self.variables.node.ip;
-        let clients = self.variables.address(&self.client_port);
-        let clients = clients.ok_or_else(|| io::Error::other("there is no port for clients"))?;
         let listener = TcpListener::bind(SocketAddr::new(ip, self.control_port))?;
+        // Not every role has a port for clients.
+        let clients = self.variables.address(&self.client_port).unwrap_or(listener.local_addr()?);
         let addresses = NodeAddresses { peers: clients, clients, control: listener.local_addr()? };
         let variables = self.variables.clone();
         let administrator = self.members.clone().map(|spec| Administrator { spec, variables, clients });

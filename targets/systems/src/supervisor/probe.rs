@@ -1,20 +1,13 @@
 //! Probes: checks of a running node, for example whether it is ready or whether it is the leader.
 
-use super::POLL_INTERVAL;
-use crate::typed;
 use crate::variables::Variables;
+use crate::{command, typed};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use linux::process;
-use nix::sys::memfd::{MFdFlags, memfd_create};
-use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{self, Read, Seek, Write};
+use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
-use std::process::{Command, Stdio};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// How long a connection or a response may take.
@@ -222,51 +215,23 @@ fn fetch_page(url: &str) -> Result<String, String> {
 }
 
 /// Runs a command in this directory, and returns its output if it succeeds within `limit`.
-pub(super) fn run(command: &[String], directory: &Path, limit: Duration) -> Result<String, String> {
-    let (program, args) = command.split_first().ok_or("the command is empty")?;
-    let failed = |error: io::Error| format!("{program}: {error}");
-    // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind do not matter.
-    let file = || -> io::Result<File> { Ok(memfd_create("probe", MFdFlags::MFD_CLOEXEC)?.into()) };
-    let (output, errors) = (file().map_err(failed)?, file().map_err(failed)?);
-    let mut command = Command::new(program);
-    command.args(args).current_dir(directory).stdin(Stdio::null());
-    command.stdout(output.try_clone().map_err(failed)?).stderr(errors.try_clone().map_err(failed)?);
-    let (mut child, deadline) = (command.spawn().map_err(failed)?, Instant::now() + limit);
-    let status = loop {
-        if let Some(status) = child.try_wait().map_err(failed)? {
-            break status;
-        }
-        if Instant::now() >= deadline {
-            // It was not reaped yet, so its id is still its own.
-            let _ended = process::signal_all(child.id(), Signal::SIGKILL as i32);
-            let _status = child.wait();
-            return Err(format!("{program} did not exit within {} s", limit.as_secs_f64()));
-        }
-        sleep(POLL_INTERVAL);
-    };
-    if status.success() {
-        read(output).map_err(failed)
-    } else {
-        Err(format!("{program}: {status}: {}", read(errors).map_err(failed)?.trim()))
-    }
-}
-
-/// Returns the whole content of a file.
-fn read(mut file: File) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    file.rewind()?;
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+pub(super) fn run(words: &[String], directory: &Path, limit: Duration) -> Result<String, String> {
+    let command::Finished { status, output, errors } =
+        command::run(command::prepare(words, directory)?, limit, None)?;
+    if status.success() { Ok(output) } else { Err(format!("{}: {status}: {}", words[0], errors.trim())) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::definition::{Definition, SHIPPED_DEFINITIONS};
+    use crate::supervisor::POLL_INTERVAL;
     use crate::variables::NodeVariables;
+    use linux::process;
     use std::collections::BTreeMap;
     use std::net::TcpListener;
     use std::thread;
+    use std::thread::sleep;
 
     /// Starts a server that answers one request, and returns the variables of a node that has its port.
     fn node_with(answer: &'static str) -> Variables {

@@ -14,7 +14,7 @@ use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome, Reply, Unknow
 use hyper::Uri;
 use operation::{Operation, TemplateValues};
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
@@ -76,36 +76,47 @@ pub struct Options {
 #[derive(Clone)]
 pub struct Http {
     operations: Arc<BTreeMap<CallKind, Operation>>,
+    /// The requests for the operations of the definition's own workloads.
+    own: Arc<BTreeMap<String, Operation>>,
     password: Option<String>,
     tls: Option<Tls>,
 }
 
 impl Http {
-    /// Creates the driver after checking the operations.
+    /// Creates the driver after checking the operations. `arguments` has the definition's own operations, with their arguments.
     ///
     /// # Errors
     /// If there is no operation, one needs more than a single request, or one has invalid templates or statuses.
-    pub fn new(options: Options) -> Result<Http, String> {
-        let Options { mut headers, user, password, tls, operations: sections } = options;
+    pub fn new(options: Options, arguments: &BTreeMap<String, BTreeSet<String>>) -> Result<Http, String> {
+        let Options { mut headers, user, password, tls, operations: mut sections } = options;
         if let Some(user) = &user {
             let secret =
                 BASE64_STANDARD.encode(format!("{user}:{}", password.as_deref().unwrap_or_default()));
             headers.insert("Authorization".to_owned(), format!("Basic {secret}"));
         }
-        let mut operations = BTreeMap::new();
-        for (name, section) in sections {
-            let (kind, mut operation) = read_section(&name, section)?;
+        let complete = |name: &str, mut operation: Operation, sample: TemplateValues<'_>| {
             for (name, value) in &headers {
                 if !operation.headers.keys().any(|own| own.eq_ignore_ascii_case(name)) {
                     operation.headers.insert(name.clone(), value.clone());
                 }
             }
-            operation.check(password.as_deref()).map_err(|why| format!("[client.{name}] {why}"))?;
+            let checked = operation.check(&sample.with(password.as_deref(), None));
+            checked.map(|()| operation).map_err(|why| format!("[client.{name}] {why}"))
+        };
+        let (mut operations, mut own) = (BTreeMap::new(), BTreeMap::new());
+        for (name, arguments) in arguments {
+            let sample = Call::own(name, &arguments.iter().map(|argument| (argument, 1)).collect());
+            let operation = read_own_section(name, sections.remove(name))?;
+            own.insert(name.clone(), complete(name, operation, TemplateValues::of(&sample))?);
+        }
+        for (name, section) in sections {
+            let (kind, operation) = read_section(&name, section)?;
+            let operation = complete(&name, operation, TemplateValues::default())?;
             if operations.insert(kind, operation).is_some() {
                 return Err(format!("[client.{name}] is there twice, in different spellings: remove one"));
             }
         }
-        if operations.is_empty() {
+        if operations.is_empty() && own.is_empty() {
             return Err("[client] has no operation such as [client.read]".to_owned());
         }
         let misplaced = |(kind, operation): (&CallKind, &Operation)| {
@@ -114,11 +125,25 @@ impl Http {
         if operations.iter().any(misplaced) {
             return Err("`read_first` is only for [client.cas], and needs [client.read]".to_owned());
         }
-        if password.is_some() && user.is_none() && !operations.values().any(|it| it.uses("password")) {
+        if password.is_some()
+            && user.is_none()
+            && !operations.values().chain(own.values()).any(|it| it.uses("password"))
+        {
             let header = "headers = { Authorization = \"Bearer {{ password }}\" }";
             return Err(format!("[client] has a password that nothing sends: add `user`, or {header}"));
         }
-        Ok(Http { operations: Arc::new(operations), password, tls })
+        Ok(Http { operations: Arc::new(operations), own: Arc::new(own), password, tls })
+    }
+}
+
+fn read_own_section(name: &str, section: Option<toml::Value>) -> Result<Operation, String> {
+    let section =
+        section.ok_or_else(|| format!("the operation {name} has no request: add [client.{name}]"))?;
+    let operation: Operation =
+        section.try_into().map_err(|error| format!("[client.{name}] {}", error.message()))?;
+    match operation.knows_absence() || operation.read_first {
+        true => Err(format!("[client.{name}] cannot have `missing` or `read_first`: use `fail` or `ok_if`")),
+        false => Ok(operation),
     }
 }
 
@@ -128,7 +153,7 @@ fn read_section(name: &str, section: toml::Value) -> Result<(CallKind, Operation
     let Some(kind) = CALLS.iter().find(is_named) else {
         return Err(format!(
             "[client] has an unknown field {name:?}; this driver has headers, user, password and tls, and makes one request for \
-             each of {}; other operations need a client program",
+             each of {}; other operations need a client program, or a place in [workloads]",
             names(&CALLS)
         ));
     };
@@ -187,8 +212,10 @@ impl Client for Connection {
 impl Connection {
     /// Executes a call. The error is the outcome if there was no response to interpret.
     async fn execute(&mut self, call: &Call) -> Result<Outcome, Outcome> {
-        let operations = Arc::clone(&self.driver.operations);
-        let operation = operations.get(&call.kind()).ok_or(Outcome::Fail(FailReason::Unserved))?;
+        let (operations, own) = (Arc::clone(&self.driver.operations), Arc::clone(&self.driver.own));
+        let operation =
+            call.own_text().map_or_else(|| operations.get(&call.kind()), |(name, _)| own.get(&name));
+        let operation = operation.ok_or(Outcome::Fail(FailReason::Unserved))?;
         let mut read = None;
         self.is_reading_first = operation.read_first;
         if let (Call::Cas { key, expected, .. }, true) = (call, operation.read_first) {
@@ -298,7 +325,7 @@ mod tests {
     const WRITE: Call = Call::Write { key: KEY, value: Value(1) };
 
     fn http(toml: &str) -> Result<Http, String> {
-        Http::new(toml::from_str(toml).map_err(|error| error.to_string())?)
+        Http::new(toml::from_str(toml).map_err(|error| error.to_string())?, &BTreeMap::new())
     }
 
     fn response(head: &str, body: &str) -> Vec<u8> {

@@ -90,6 +90,8 @@ pub struct TemplateValues<'a> {
     password: Option<&'a str>,
     /// The response to the read before a compare-and-set.
     read: Option<&'a Response>,
+    /// The arguments of an operation of the user. Each is a variable, and `arguments` is the JSON of all.
+    arguments: Option<serde_json::Value>,
 }
 
 fn environment() -> Environment<'static> {
@@ -118,12 +120,26 @@ impl TemplateValues<'_> {
             Call::Cas { expected, new, .. } => (new.0, expected.map(|Value(value)| value)),
             _ => (0, None),
         };
-        TemplateValues { key, value, expected, password: None, read: None }
+        TemplateValues {
+            key,
+            value,
+            expected,
+            password: None,
+            read: None,
+            arguments: call.as_own().map(|own| own.arguments),
+        }
     }
 
     /// Adds the password, and the response to the read before a compare-and-set.
     pub fn with<'a>(self, password: Option<&'a str>, read: Option<&'a Response>) -> TemplateValues<'a> {
-        TemplateValues { key: self.key, value: self.value, expected: self.expected, password, read }
+        TemplateValues {
+            key: self.key,
+            value: self.value,
+            expected: self.expected,
+            password,
+            read,
+            arguments: self.arguments,
+        }
     }
 
     /// Returns whether a response to the call meets a condition. It does not if the condition uses what the response lacks.
@@ -133,7 +149,8 @@ impl TemplateValues<'_> {
         {
             return false;
         }
-        let TemplateValues { key, value, expected, .. } = self;
+        let TemplateValues { key, value, expected, arguments, .. } = self;
+        let value = arguments.clone().unwrap_or_else(|| (*value).into());
         let (environment, values) =
             (environment(), context! { key, value, expected, ..variables_of(response) });
         let result = environment.compile_expression(&condition.expression).and_then(|it| it.eval(values));
@@ -144,6 +161,12 @@ impl TemplateValues<'_> {
         let TemplateValues { key, value, .. } = self;
         let expected = self.expected.map_or_else(|| "null".to_owned(), |value| value.to_string());
         let password = self.password.map_or(minijinja::Value::UNDEFINED, minijinja::Value::from);
+        if let Some(arguments) = &self.arguments {
+            let values = context! { password, arguments => arguments.to_string(), ..minijinja::Value::from_serialize(arguments) };
+            return environment().render_str(template, values).map_err(|error| {
+                format!("{template:?}: {error}; variables are the arguments of the operation, and `arguments`, their JSON")
+            });
+        }
         let read = self.read.map_or(minijinja::Value::UNDEFINED, variables_of);
         environment().render_str(template, context! { key, value, expected, password, read }).map_err(
             |error| {
@@ -156,8 +179,7 @@ impl TemplateValues<'_> {
 
 impl Operation {
     /// Checks that requests can be created and are sent as they are written, and that the result can be found.
-    pub fn check(&self, password: Option<&str>) -> Result<(), String> {
-        let values = TemplateValues { password, ..TemplateValues::default() };
+    pub fn check(&self, values: &TemplateValues<'_>) -> Result<(), String> {
         // What a read returns is not known yet.
         let mut known = self.clone();
         if self.read_first {
@@ -168,7 +190,7 @@ impl Operation {
             let texts = [&mut known.request, &mut known.body].into_iter().chain(known.headers.values_mut());
             texts.filter(|text| uses(text, "read")).for_each(|text| "PUT /".clone_into(text));
         }
-        let path = known.request(&values)?.path;
+        let path = known.request(values)?.path;
         // What follows a `#` would not be sent, so that different keys could be the same object.
         if path.contains('#') || path.parse::<Uri>().is_err() {
             return Err(format!(

@@ -127,6 +127,14 @@ fn interpret(operation: &Operation, call: &Call, response: &Response) -> Result<
     let body = response.json.clone().unwrap_or_else(|| Json::from(response.text.trim()));
     // So that a misspelt path is not taken for a missing object.
     let result = body.pointer(&operation.result).ok_or_else(|| format!("it has no {}", operation.result))?;
+    if call.is_own() {
+        let result = if response.text.trim().is_empty() { &Json::Null } else { result };
+        return if is_confirmed || !is_error {
+            reply(call, result).map(Some)
+        } else {
+            Err(CONDITIONS.to_owned())
+        };
+    }
     let result = numbers(result.clone());
     if has_result(call) {
         let is_empty =
@@ -235,7 +243,9 @@ fn has_message(name: &str, json: &Json) -> bool {
 
 /// Returns whether the reply to a call has a value.
 fn has_result(call: &Call) -> bool {
-    call.is_read() || matches!(call, Call::Dequeue { .. } | Call::Drain { .. } | Call::NextId { .. })
+    call.is_read()
+        || call.is_own()
+        || matches!(call, Call::Dequeue { .. } | Call::Drain { .. } | Call::NextId { .. })
 }
 
 fn reply(call: &Call, result: &Json) -> Result<Reply, String> {

@@ -3,7 +3,7 @@
 mod pool;
 mod process;
 
-use super::{ClientEndpoint, Driver};
+use super::{ClientEndpoint, Driver, RunFacts};
 use crate::json_lines::CALLS;
 use cluster::{BoxFuture, Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, NodeId, Outcome};
@@ -21,6 +21,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub struct ClientProgram {
     command: Vec<String>,
     tribunal: PathBuf,
+    run: RunFacts,
     pools: Arc<Mutex<BTreeMap<NodeId, Arc<Pool>>>>,
 }
 
@@ -28,7 +29,12 @@ impl ClientProgram {
     /// Creates the driver. `command` is the program and the arguments that start a client; they may contain variables.
     /// `tribunal` is the path of this program, which makes sure that the client programs end with it.
     pub fn new(command: Vec<String>, tribunal: PathBuf) -> ClientProgram {
-        ClientProgram { command, tribunal, pools: Arc::default() }
+        ClientProgram { command, tribunal, run: RunFacts::default(), pools: Arc::default() }
+    }
+
+    /// Passes these facts to each program in its setup.
+    pub fn of_run(self, run: &RunFacts) -> ClientProgram {
+        ClientProgram { run: run.clone(), ..self }
     }
 
     fn pool(&self, node: NodeId) -> Arc<Pool> {
@@ -43,7 +49,9 @@ impl ClientProgram {
 
     fn start(&self, endpoint: &ClientEndpoint) -> BoxFuture<io::Result<Program>> {
         let (driver, endpoint) = (self.clone(), endpoint.clone());
-        Box::pin(async move { Program::start(&driver.command, &driver.tribunal, &endpoint).await })
+        Box::pin(
+            async move { Program::start(&driver.command, &driver.tribunal, &endpoint, &driver.run).await },
+        )
     }
 }
 

@@ -1,10 +1,11 @@
 //! One running client program.
 
-use crate::drivers::{ClientEndpoint, MAX_RESPONSE, excerpt};
+use crate::drivers::{ClientEndpoint, MAX_RESPONSE, RunFacts, excerpt};
 use crate::json_lines;
 use crate::variables::Variables;
 use history::{Call, FailReason, Outcome, UnknownReason};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -57,6 +58,7 @@ impl Program {
         command: &[String],
         tribunal: &Path,
         endpoint: &ClientEndpoint,
+        run: &RunFacts,
     ) -> io::Result<Program> {
         let variables = &endpoint.variables;
         let command = variables.render_all(command).map_err(io::Error::other)?;
@@ -87,7 +89,11 @@ impl Program {
             node: Arc::clone(variables),
         };
         let nodes: Vec<&String> = variables.nodes.iter().map(|node| &node.name).collect();
-        let setup = json!({"id": 0, "f": "setup", "node": endpoint.node.to_string(), "nodes": nodes});
+        let addresses: BTreeMap<_, _> = variables.nodes.iter().map(|node| (&node.name, node.ip)).collect();
+        let setup = json!({
+            "id": 0, "f": "setup", "node": variables.node.name, "nodes": nodes, "addresses": addresses, "workload": run.workload,
+            "seed": run.seed,
+        });
         let line = program.exchange(&format!("{setup}\n")).await?;
         // The setup has no result, like a write.
         let accepted = json_lines::acknowledged(0, &line);
@@ -113,7 +119,10 @@ impl Program {
         self.id += 1;
         self.has_locked |= matches!(call, Call::Acquire { .. });
         let outcome = match self.exchange(&request).await {
-            Ok(line) => json_lines::outcome(self.id, call, &line),
+            Ok(line) => match json_lines::outcome(self.id, call, &line) {
+                failed @ Outcome::Fail(_) => json_lines::redirect(&line, &node.nodes).unwrap_or(failed),
+                other => other,
+            },
             Err(error) if error.kind() == io::ErrorKind::NotConnected => {
                 Outcome::Fail(FailReason::Other(error.to_string()))
             }

@@ -5,9 +5,7 @@
 //! node's process group, at the end of a pipe that only this process holds. When the pipe closes, it kills its own
 //! group. That needs no lookup of a PID, and the group's id cannot be reused while the shell is in it.
 
-use linux::process;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use crate::process::{self, Process};
 use std::io::{self, PipeWriter, pipe};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
@@ -28,10 +26,13 @@ impl Tether {
     ///
     /// # Errors
     /// If there is no such group in this session, or no `/bin/sh`, which waits for the end of this process and kills the group.
-    pub fn hold(leader: Pid) -> io::Result<Tether> {
+    pub fn hold(leader: u32) -> io::Result<Tether> {
         let (end, line) = pipe()?;
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", WAIT_AND_KILL, "tribunal-tether"]).process_group(leader.as_raw()).current_dir("/");
+        shell
+            .args(["-c", WAIT_AND_KILL, "tribunal-tether"])
+            .process_group(leader.cast_signed())
+            .current_dir("/");
         shell.stdin(end).stdout(Stdio::null()).stderr(Stdio::null());
         // If the node is paused, the shell is stopped as well and must be woken.
         process::resume_on_parent_exit(&mut shell);
@@ -43,7 +44,7 @@ impl Drop for Tether {
     fn drop(&mut self) {
         self.line = None;
         // It is a child that was not reaped yet, so its PID is its own. If it has ended, the group was killed.
-        let _gone = kill(Pid::from_raw(self.shell.id().cast_signed()), Signal::SIGCONT);
+        let _gone = Process::of(self.shell.id()).map(|shell| shell.signal(libc::SIGCONT));
         let _reaped = self.shell.wait();
     }
 }
@@ -51,8 +52,8 @@ impl Drop for Tether {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use linux::process::Process;
     use std::fs;
+    use std::os::unix::fs::MetadataExt;
     use std::path::{Path, PathBuf};
     use std::thread::sleep;
     use std::time::{Duration, Instant};
@@ -93,7 +94,7 @@ mod tests {
     /// Starts such a node, writes its PID, and waits to be killed.
     fn control(directory: &Path) -> ! {
         let mut node = node();
-        let pid = Pid::from_raw(node.id().cast_signed());
+        let pid = node.id();
         let _tether = std::env::var_os(HELD).map(|_| Tether::hold(pid).unwrap());
         wait_until(|| (process::tree(node.id()).len() == 2).then_some(()));
         fs::write(directory.join("draft"), node.id().to_string()).unwrap();
@@ -109,7 +110,7 @@ mod tests {
         controller.args([
             "--include-ignored",
             "--exact",
-            "hosts::tether::tests::a_node_that_changes_its_user_does_not_outlive_its_controller",
+            "tether::tests::a_node_that_changes_its_user_does_not_outlive_its_controller",
         ]);
         controller.env(COPY, directory.path()).stdout(Stdio::null());
         if held {
@@ -121,7 +122,7 @@ mod tests {
         let family = process::tree(node);
         assert_eq!(family.len(), 2);
         if paused {
-            process::signal_all(node, Signal::SIGSTOP as i32).unwrap();
+            process::signal_all(node, libc::SIGSTOP).unwrap();
             wait_until(|| process::is_stopped(node).filter(|stopped| *stopped));
         }
         controller.kill().unwrap();
@@ -135,7 +136,7 @@ mod tests {
         if let Some(directory) = std::env::var_os(COPY).map(PathBuf::from) {
             control(&directory);
         }
-        assert!(nix::unistd::geteuid().is_root(), "only root can become another user");
+        assert!(fs::metadata("/proc/self").unwrap().uid() == 0, "only root can become another user");
         for paused in [false, true] {
             let family = orphans(true, paused);
             wait_until(|| family.iter().all(|process| process.is_gone()).then_some(()));
@@ -144,7 +145,7 @@ mod tests {
         let family = orphans(false, false);
         sleep(Duration::from_millis(300));
         let left = family.iter().filter(|process| !process.is_gone()).count();
-        family.iter().for_each(|process| drop(process.signal(Signal::SIGKILL as i32)));
+        family.iter().for_each(|process| drop(process.signal(libc::SIGKILL)));
         assert_eq!(left, 2);
     }
 
@@ -153,12 +154,12 @@ mod tests {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "sleep 600 & exit 3"]).process_group(0);
         let mut node = command.spawn().unwrap();
-        let pid = Pid::from_raw(node.id().cast_signed());
+        let pid = node.id();
         let tether = Tether::hold(pid).unwrap();
-        crate::process::await_exit(pid).unwrap();
-        process::signal_all(node.id(), Signal::SIGSTOP as i32).unwrap();
+        wait_until(|| Process::of(pid).is_none_or(Process::is_gone).then_some(()));
+        process::signal_all(node.id(), libc::SIGSTOP).unwrap();
         drop(tether);
         assert_eq!(node.wait().unwrap().code(), Some(3));
-        assert!(Tether::hold(Pid::from_raw(i32::MAX)).is_err(), "there is no such group");
+        assert!(Tether::hold(i32::MAX.cast_unsigned()).is_err(), "there is no such group");
     }
 }

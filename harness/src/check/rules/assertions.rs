@@ -1,0 +1,139 @@
+//! Reads the assertions that processes have written with the libraries of Antithesis.
+
+use super::finding::anomaly;
+use checkers::Report;
+use history::NodeId;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader};
+use std::path::Path;
+use systems::supervisor::ASSERTIONS_FOLDER;
+
+#[derive(Deserialize)]
+struct Line {
+    antithesis_assert: Assertion,
+}
+
+#[derive(Deserialize)]
+struct Assertion {
+    /// Whether it was evaluated; if not, the line only says that it exists.
+    hit: bool,
+    /// False for code that need not, or must not, be reached.
+    must_hit: bool,
+    assert_type: String,
+    message: String,
+    condition: bool,
+    #[serde(default)]
+    location: Value,
+    #[serde(default)]
+    details: Value,
+}
+
+impl Assertion {
+    fn has_failed(&self) -> bool {
+        self.hit
+            && if self.assert_type == "reachability" {
+                !self.must_hit
+            } else {
+                self.assert_type == "always" && !self.condition
+            }
+    }
+
+    fn explanation(&self, node: NodeId) -> String {
+        let place = self.location["file"]
+            .as_str()
+            .map(|file| format!(" in {file}, line {},", self.location["begin_line"]));
+        let details: String = self.details.to_string().chars().take(1_000).collect();
+        format!("The assertion{} has failed on {node}. Details: {details}", place.unwrap_or_default())
+    }
+}
+
+/// Checks the assertions of all `nodes` of the run in this directory. Each that has failed is an anomaly with its message as name.
+///
+/// # Errors
+/// If a file cannot be read, or there is no assertion.
+pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
+    // By message: whether the assertion has held, or need not have been reached.
+    let (mut failed, mut is_met, mut evaluated) = (BTreeMap::new(), BTreeMap::<String, bool>::new(), 0);
+    for node in NodeId::all(nodes) {
+        let folder = run.join(format!("nodes/n{}", node.0)).join(ASSERTIONS_FOLDER);
+        let read = for_each(&folder, |assertion| {
+            evaluated += usize::from(assertion.hit);
+            let has_held = assertion.hit && (assertion.condition || assertion.assert_type != "sometimes");
+            *is_met.entry(assertion.message.clone()).or_default() |= has_held || !assertion.must_hit;
+            if assertion.has_failed() {
+                failed.entry(assertion.message.clone()).or_insert_with(|| assertion.explanation(node));
+            }
+        });
+        read.map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
+    }
+    if evaluated == 0 {
+        return Err("no process has evaluated an assertion of a library of Antithesis".to_owned());
+    }
+    let unmet: Vec<String> =
+        is_met.iter().filter(|(_, is_met)| !**is_met).map(|(message, _)| format!("{message:?}")).collect();
+    let unmet = if unmet.is_empty() { String::new() } else { format!("; never held: {}", unmet.join(", ")) };
+    let summary = format!("{} of {} assertions failed{unmet}", failed.len(), is_met.len());
+    let anomalies: Vec<_> = failed.into_iter().map(|(message, story)| anomaly(&message, story, [])).collect();
+    Ok(if anomalies.is_empty() {
+        Report::valid(name, summary)
+    } else {
+        Report::invalid(name, summary, anomalies)
+    })
+}
+
+/// Passes on the assertions in all files of a folder. Other lines are events of other kinds, or were cut off by a kill.
+fn for_each(folder: &Path, mut visit: impl FnMut(Assertion)) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        for line in BufReader::new(File::open(entry?.path())?).split(b'\n') {
+            if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&line?) {
+                visit(antithesis_assert);
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checkers::Verdict;
+    use serde_json::json;
+
+    fn report(assertions: &[(&str, bool, bool, bool)]) -> Result<Report, String> {
+        let run = tempfile::tempdir().unwrap();
+        let folder = run.path().join("nodes/n1").join(ASSERTIONS_FOLDER);
+        fs::create_dir_all(&folder).unwrap();
+        let line = |(kind, hit, must_hit, condition): &(&str, bool, bool, bool)| {
+            let fields = json!({"assert_type": kind, "message": kind, "hit": hit, "must_hit": must_hit, "condition": condition});
+            format!("{}\n", json!({"antithesis_assert": fields}))
+        };
+        let lines: String = assertions.iter().map(line).collect();
+        fs::write(folder.join("1.jsonl"), format!("{{\"antithesis_sdk\":{{}}}}\n{lines}{{\"antithesis_ass"))
+            .unwrap();
+        check("assertions", run.path(), 1)
+    }
+
+    #[test]
+    fn only_an_evaluated_assertion_that_must_always_hold_can_fail() {
+        let held = ("always", true, true, true);
+        for (other, verdict, summary) in [
+            (("always", true, true, false), Verdict::Invalid, "1 of 1 assertions failed"),
+            (("reachability", true, false, false), Verdict::Invalid, "1 of 2 assertions failed"),
+            (("reachability", false, false, false), Verdict::Valid, "0 of 2 assertions failed"),
+            (("reachability", true, true, true), Verdict::Valid, "0 of 2 assertions failed"),
+            (("always", false, true, false), Verdict::Valid, "0 of 1 assertions failed"),
+            (
+                ("sometimes", true, true, false),
+                Verdict::Valid,
+                "0 of 2 assertions failed; never held: \"sometimes\"",
+            ),
+        ] {
+            let report = report(&[other, held]).unwrap();
+            assert_eq!((report.verdict, &*report.summary), (verdict, summary), "{other:?}");
+        }
+        assert!(report(&[("always", false, true, false)]).unwrap_err().contains("no process has evaluated"));
+    }
+}

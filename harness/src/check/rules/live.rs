@@ -1,0 +1,256 @@
+//! Runs the checks that need the running system, each on a thread beside the clients.
+//!
+//! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. Then it runs again and again,
+//! and once more after all repairs. A check for `eventually` runs only then.
+
+use super::look::{Look, look};
+use super::{finding, operations, undecided};
+use crate::spec::rules::{Check, Method, When, client_variables};
+use checkers::Report;
+use cluster::{Cluster, HarnessError};
+use history::{Event, History, Time};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use systems::{Definition, Variables};
+
+/// The pause between two runs of a check under faults.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between two runs of a suite, and before a check is tried again.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The checks in progress. They end when this is dropped.
+#[derive(Default)]
+pub struct LiveChecks {
+    running: Vec<Running>,
+    abort: Arc<AtomicBool>,
+}
+
+struct Running {
+    check: Check,
+    /// Reports that all faults are repaired, with the file of the history.
+    repaired: Option<Sender<PathBuf>>,
+    /// Gets the result of the trial, and then that of the run.
+    results: Receiver<Looks>,
+}
+
+/// What the runs of one check have shown.
+#[derive(Default)]
+struct Looks {
+    held: u32,
+    blind: u32,
+    /// The output of the violation, and when its command ran.
+    violation: Option<(String, (Time, Time))>,
+    /// Why the last run could not look.
+    error: Option<String>,
+}
+
+/// The thread of one check.
+struct Watch {
+    check: Check,
+    variables: Variables,
+    /// An instant, and its time in the history.
+    clock: (Instant, Time),
+    abort: Arc<AtomicBool>,
+    violated: Arc<AtomicBool>,
+}
+
+impl LiveChecks {
+    /// Tries those of the `checks` that need the system, and lets them go on. They set `violated` at a violation.
+    ///
+    /// # Errors
+    /// If one does not hold although nothing has happened yet, or `stop` becomes true.
+    pub fn start(
+        checks: &[Check],
+        definition: &Definition,
+        cluster: &dyn Cluster,
+        directory: &Path,
+        (violated, stop): (&Arc<AtomicBool>, &AtomicBool),
+    ) -> Result<LiveChecks, HarnessError> {
+        let mut all = LiveChecks::default();
+        for check in checks.iter().filter(|check| check.is_live()) {
+            let variables = client_variables(
+                definition,
+                &cluster.addresses(),
+                &std::path::absolute(directory).unwrap_or_default(),
+            );
+            let watch = Watch {
+                check: check.clone(),
+                variables: variables
+                    .ok_or_else(|| HarnessError::new("start the checks", "no node is running"))?,
+                clock: (Instant::now(), cluster.now()),
+                abort: Arc::clone(&all.abort),
+                violated: Arc::clone(violated),
+            };
+            let ((repaired, is_repaired), (report, results)) = (mpsc::channel(), mpsc::channel());
+            cluster.spawn_beside_clients(Box::new(move || watch.run(&is_repaired, &report)));
+            all.running.push(Running { check: check.clone(), repaired: Some(repaired), results });
+        }
+        for running in &all.running {
+            let Check { name, place, .. } = &running.check;
+            let why = match all.receive(running, stop) {
+                Looks { violation: Some((output, _)), .. } => format!("it fails before any fault: {output}"),
+                Looks { error: Some(why), .. } => why,
+                _ => continue,
+            };
+            let advice = "A `command` must exit with 0, and print `output` if the rule holds; a `suite` must pass twice in a row \
+                          (docs/reference/checks.md).";
+            return Err(HarnessError::new(format!("use the check {name:?} in {place}"), why).advise(advice));
+        }
+        Ok(all)
+    }
+
+    /// Waits for the next result of a check. When `stop` becomes true, its command is ended.
+    fn receive(&self, running: &Running, stop: &AtomicBool) -> Looks {
+        loop {
+            self.abort.fetch_or(stop.load(Ordering::Relaxed), Ordering::Relaxed);
+            match running.results.recv_timeout(PAUSE) {
+                Ok(looks) => return looks,
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Looks {
+                        error: Some("its thread has ended; please report this bug".to_owned()),
+                        ..Looks::default()
+                    };
+                }
+            }
+        }
+    }
+
+    /// Returns whether there are no such checks.
+    pub fn is_empty(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults were repaired.
+    pub fn finish(
+        mut self,
+        history: &History,
+        obstacle: Option<&str>,
+        cluster: &dyn Cluster,
+        stop: &AtomicBool,
+    ) -> Vec<Report> {
+        let is_needed = self.running.iter().any(|running| running.check.command.concat().contains("history"));
+        let file = if is_needed { operations::write(history) } else { operations::write(&History::new()) };
+        let file = file.map_err(|error| format!("cannot write the history for it: {error}"));
+        let file = obstacle.map_or(file, |why| Err(why.to_owned()));
+        self.abort.fetch_or(file.is_err(), Ordering::Relaxed);
+        for repaired in self.running.iter_mut().filter_map(|running| running.repaired.take()) {
+            let _ended = file.as_ref().map(|file| repaired.send(file.path().to_owned()));
+        }
+        let report = |running: &Running| {
+            let mut looks = self.receive(running, stop);
+            looks.error = file.as_ref().err().cloned().or(looks.error);
+            looks.report(&running.check, history, cluster)
+        };
+        self.running.iter().map(report).collect()
+    }
+}
+
+impl Drop for LiveChecks {
+    fn drop(&mut self) {
+        self.abort.store(true, Ordering::Relaxed);
+        for Running { repaired, results, .. } in self.running.drain(..) {
+            drop(repaired);
+            // Until its thread has ended its command.
+            results.into_iter().for_each(drop);
+        }
+    }
+}
+
+impl Looks {
+    fn report(self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
+        let Looks { held, blind, violation, error } = self;
+        let had_fault = |end: Time| {
+            history.entries().iter().any(|it| it.time < end && matches!(it.event, Event::Inject(_)))
+        };
+        match (violation, &check.method, error) {
+            (Some(_), Method::Output(When::Eventually, _), _)
+                if cluster.serving().len() < cluster.nodes().len() =>
+            {
+                undecided(check, "not all nodes were running after the repairs")
+            }
+            (Some((output, (_, end))), Method::Suite { .. }, _) if !had_fault(end) => {
+                undecided(check, &format!("it failed before any fault, with {}", output.replace('\n', " ")))
+            }
+            (Some((output, period)), ..) => finding::report(check, &output, Some(period), history),
+            (None, _, Some(why)) => undecided(check, &why),
+            (None, Method::Output(When::Eventually, _), None) => {
+                Report::valid(&check.name, "holds after the repairs")
+            }
+            (None, _, None) => {
+                let blind = if blind == 0 { String::new() } else { format!("; {blind} more could not look") };
+                Report::valid(
+                    &check.name,
+                    format!("holds in {held} runs, the last one after the repairs{blind}"),
+                )
+            }
+        }
+    }
+}
+
+impl Watch {
+    fn run(self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
+        let is_suite = matches!(self.check.method, Method::Suite { .. });
+        let is_eventual = matches!(self.check.method, Method::Output(When::Eventually, _));
+        let mut trial = Looks::default();
+        // A suite that cannot run twice on the same data would seem to fail because of faults.
+        for _ in 0..usize::from(!is_eventual) + usize::from(is_suite) {
+            if trial.violation.is_none() && trial.error.is_none() {
+                self.insist(&mut trial, None, self.check.within.min(Duration::from_secs(3)));
+            }
+        }
+        let _ended = report.send(trial);
+        let mut looks = Looks::default();
+        let history = loop {
+            match repaired.recv_timeout(if is_suite { PAUSE } else { INTERVAL }) {
+                Ok(history) => break Some(history),
+                Err(RecvTimeoutError::Disconnected) => break None,
+                Err(RecvTimeoutError::Timeout) if is_eventual || looks.violation.is_some() => {}
+                Err(RecvTimeoutError::Timeout) => {
+                    self.look(&mut looks, None);
+                    self.violated.fetch_or(looks.violation.is_some(), Ordering::Relaxed);
+                }
+            }
+        };
+        if let Some(history) = history.filter(|_| looks.violation.is_none()) {
+            self.insist(&mut looks, Some(&history), self.check.within);
+        }
+        let _ended = report.send(looks);
+    }
+
+    /// Repeats the check for at most this time, until it could look; one for `eventually`, until it holds.
+    fn insist(&self, looks: &mut Looks, history: Option<&Path>, time: Duration) {
+        let (begin, is_eventual) =
+            (Instant::now(), matches!(self.check.method, Method::Output(When::Eventually, _)));
+        loop {
+            let is_last = begin.elapsed() >= time;
+            self.look(looks, history);
+            let is_open = looks.error.is_some() || is_eventual && looks.violation.is_some();
+            let is_hopeless = is_last || matches!(self.check.method, Method::Suite { .. });
+            if !is_open || is_hopeless {
+                return;
+            }
+            looks.violation = None;
+            if self.abort.load(Ordering::Relaxed) {
+                looks.error = Some("the run was interrupted".to_owned());
+                return;
+            }
+            sleep(3 * PAUSE);
+        }
+    }
+
+    fn look(&self, looks: &mut Looks, history: Option<&Path>) {
+        let now = || self.clock.1 + self.clock.0.elapsed();
+        let begin = now();
+        looks.error = None;
+        match look(&self.check, &self.variables, history, &self.abort) {
+            Look::Holds => looks.held += 1,
+            Look::Violated(output) => looks.violation = Some((output, (begin, now()))),
+            Look::Blind(why) => (looks.blind, looks.error) = (looks.blind + 1, Some(why)),
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The checks of a definition. Each holds, is violated, or could not look; a check that fails is never a violation.
+//!
+//! Their reports are stored in `checks.json`, because many need the running system, and all commands need the user's consent.
+
+mod assertions;
+mod finding;
+pub mod live;
+mod look;
+mod model;
+mod operations;
+
+use crate::check::analyze::{self, Analysis, CheckSpec};
+use crate::check::extra_input;
+use crate::spec::rules::{Check, Method, placeholders};
+use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
+use checkers::{Anomaly, Budget, Checker, LogPattern, Report, Verdict};
+use cluster::HarnessError;
+use history::History;
+use history::naming::with_nodes;
+use look::Look;
+use serde::Deserialize;
+use std::fs;
+use std::sync::atomic::AtomicBool;
+use systems::Definition;
+
+#[derive(Deserialize)]
+struct StoredReport {
+    checker: String,
+    verdict: Verdict,
+    summary: String,
+    anomalies: Vec<StoredAnomaly>,
+}
+
+#[derive(Deserialize)]
+struct StoredAnomaly {
+    name: String,
+    story: String,
+    events: Vec<usize>,
+}
+
+/// Returns the stored report of each check with one of these `names`. It is unknown if the run has none.
+pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
+    let read = || serde_json::from_slice(&fs::read(run.path.join(CHECKS_FILE)).ok()?).ok();
+    let stored: Vec<StoredReport> = (!names.is_empty()).then(read).flatten().unwrap_or_default();
+    let report = |name: &String| {
+        let Some(StoredReport { verdict, summary, anomalies, .. }) =
+            stored.iter().find(|it| it.checker == *name)
+        else {
+            return Report::unknown(name, format!("{CHECKS_FILE} has no result of it; let the run finish"));
+        };
+        let anomaly = |it: &StoredAnomaly| {
+            finding::anomaly(
+                &it.name,
+                it.story.clone(),
+                it.events.iter().copied().filter(|event| *event < history.len()),
+            )
+        };
+        Report {
+            verdict: *verdict,
+            anomalies: anomalies.iter().map(anomaly).collect(),
+            ..Report::unknown(name, summary)
+        }
+    };
+    names.iter().map(report).collect()
+}
+
+/// Returns the report of each check: runs those that do not need the system, and reads the others from the run directory.
+pub fn conclude(
+    checks: &[Check],
+    definition: &Definition,
+    run: &RunDirectory,
+    history: &History,
+    (budget, stop): (&Budget, &AtomicBool),
+) -> Vec<Report> {
+    let names: Vec<String> = checks.iter().map(|check| check.name.clone()).collect();
+    let variables = placeholders(definition, 0);
+    let report = |(check, stored): (&Check, Report)| match &check.method {
+        _ if check.is_live() => Ok(stored),
+        Method::Log(pattern) => {
+            let logs = extra_input::read_logs(&run.path, budget.bytes).map_err(|error| error.to_string())?;
+            Ok(renamed(LogPattern::new(pattern, logs)?.check(history, budget), &check.name))
+        }
+        Method::Assertions => assertions::check(&check.name, &run.path, definition.nodes),
+        Method::Model { operations, partition_by } => {
+            let part = model::Selection { operations, partition_by: partition_by.as_deref() };
+            Ok(renamed(model::check(check, &variables, &part, history, budget)?, &check.name))
+        }
+        Method::Output(..) | Method::Suite { .. } => {
+            let file = operations::write(history)
+                .map_err(|error| format!("cannot write the history for it: {error}"))?;
+            match look::look(check, &variables, Some(file.path()), stop) {
+                Look::Holds => {
+                    Ok(Report::valid(&check.name, format!("holds for {} operations", history.ops().len())))
+                }
+                Look::Violated(output) => Ok(finding::report(check, &output, None, history)),
+                Look::Blind(why) => Err(why),
+            }
+        }
+    };
+    let reports = checks.iter().zip(stored(run, &names, history));
+    let reports =
+        reports.map(|(check, stored)| report((check, stored)).unwrap_or_else(|why| undecided(check, &why)));
+    with_nodes(&definition.application().roles.names(), || reports.collect())
+}
+
+/// Returns the report of a check that could not look.
+fn undecided(check: &Check, why: &str) -> Report {
+    Report::unknown(&check.name, format!("could not look: {why} (the check is in {})", check.place))
+}
+
+/// Gives a report and its anomalies the name of the rule, by which `shrink` and `sweep` tell anomalies apart.
+fn renamed(report: Report, name: &str) -> Report {
+    let anomalies =
+        report.anomalies.into_iter().map(|anomaly| Anomaly { name: name.to_owned(), ..anomaly }).collect();
+    Report { checker: name.to_owned(), anomalies, ..report }
+}
+
+/// Checks the history of a recorded run with the checkers that `spec` selects. `own` are the reports of its checks.
+///
+/// # Errors
+/// If there is no such workload, or it does not support the consistency model.
+pub fn analyze_with(
+    own: Vec<Report>,
+    test: &TestFile,
+    spec: &CheckSpec,
+    history: &History,
+    budget: &Budget,
+) -> Result<Analysis, HarnessError> {
+    let workload = match &test.application.operations {
+        Some(operations) if spec.workload == test.workload && spec.expect == test.expect => {
+            workloads::own::for_checking(&test.workload, operations.clone())
+        }
+        _ => spec.workload()?,
+    };
+    let reports = || [own, analyze::reports(history, &workload, spec, budget)].concat();
+    Ok(with_nodes(&test.application.nodes, || Analysis::new(history, reports())))
+}
+
+/// Checks the history of a recorded run as the run did, with the stored reports of its checks.
+///
+/// # Errors
+/// Those of [`analyze_with`].
+pub fn analyze_run(
+    run: &RunDirectory,
+    test: &TestFile,
+    history: &History,
+    time: std::time::Duration,
+) -> Result<Analysis, HarnessError> {
+    let budget = Budget::new(time, analyze::DEFAULT_MEMORY_LIMIT);
+    analyze_with(stored(run, &test.application.checks, history), test, &CheckSpec::of(test), history, &budget)
+}

@@ -1,0 +1,49 @@
+//! Repeats the checks of a definition for `tribunal check`, as far as they do not need the system.
+
+use super::run::on_this_machine;
+use crate::check::rules;
+use crate::cli::terminal;
+use crate::spec::rules::Rules;
+use crate::spec::{TestSpec, setup};
+use crate::store::run_directory::{RunDirectory, TestFile};
+use crate::store::seal;
+use checkers::{Budget, Report};
+use history::History;
+use std::sync::atomic::AtomicBool;
+use systems::SystemSpec;
+
+/// Returns the reports of the checks of a run. They are those of the definition as it is today, if the run was recorded in its
+/// directory or is `trusted`; otherwise the stored ones.
+pub fn reports(
+    run: &RunDirectory,
+    test: &TestFile,
+    history: &History,
+    budget: &Budget,
+    trusted: bool,
+) -> Vec<Report> {
+    if test.application.checks.is_empty() {
+        return Vec::new();
+    }
+    let again = |spec: TestSpec| {
+        if !trusted && !seal::is_own(&run.path.join("."), test) {
+            return Err(
+                "it was copied or changed after it was recorded; if you trust its author, add --trust"
+                    .to_owned(),
+            );
+        }
+        let spec = on_this_machine(spec, &run.path);
+        let SystemSpec::Defined(definition) = setup::system(&spec).map_err(|error| error.to_string())? else {
+            return Err("it has no definition".to_owned());
+        };
+        let checks = Rules::of(&definition)?.checks_of(&spec, &test.workload);
+        Ok(rules::conclude(&checks, &definition, run, history, (budget, &AtomicBool::new(false))))
+    };
+    test.spec().ok_or_else(|| "its test.json does not describe it".to_owned()).and_then(again).unwrap_or_else(
+        |why| {
+            terminal::warn(&format!(
+                "the checks of this run show their stored results, and were not repeated: {why}"
+            ));
+            rules::stored(run, &test.application.checks, history)
+        },
+    )
+}

@@ -1,0 +1,4 @@
+//! The other processes of this program that a run needs.
+
+pub(crate) mod program;
+pub(crate) mod warden;

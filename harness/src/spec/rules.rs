@@ -1,0 +1,361 @@
+//! The sections `[workloads]` and `[[check]]` of a definition: operations and rules of the user.
+
+use super::{TestSpec, suggest};
+use history::{NodeId, typed};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+use systems::{Definition, SystemSpec, Variables};
+use toml::Spanned;
+use workloads::own::{NONE, OwnWorkload};
+
+/// The default of `within`.
+const WITHIN: Duration = Duration::from_secs(30);
+/// The default of `timeout` for commands that look at the running system.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for test suites, and for commands that read the whole history.
+const LONG_TIMEOUT: Duration = Duration::from_secs(600);
+/// The names of Tribunal's own reports in every run.
+const TAKEN: [&str; 4] = ["coverage", "availability", "deaths", "operations"];
+
+/// The workloads and checks of a definition.
+#[derive(Debug, Default)]
+pub struct Rules {
+    pub workloads: BTreeMap<String, OwnWorkload>,
+    pub checks: Vec<Check>,
+}
+
+/// A rule of the user, and how it is checked.
+#[derive(Debug, Clone)]
+pub struct Check {
+    pub name: String,
+    /// Where it is written, for messages.
+    pub place: String,
+    /// The workload to which it applies; `None` for all.
+    workload: Option<String>,
+    pub method: Method,
+    /// The command of methods that have one.
+    pub command: Vec<String>,
+    /// The time limit of one run of the command.
+    pub timeout: Duration,
+    /// How long the command is repeated after all repairs.
+    pub within: Duration,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Method {
+    /// The command must print this.
+    Output(When, String),
+    /// The command must succeed, again and again. One from the command line runs in the current directory.
+    Suite { is_typed: bool },
+    /// The command is a model of these operations, or of all. Those with different values of one argument are independent.
+    Model { operations: Vec<String>, partition_by: Option<String> },
+    /// No line of a log may match this pattern.
+    Log(String),
+    /// No assertion of a process may fail.
+    Assertions,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum When {
+    Always,
+    Eventually,
+    /// After the run, without the system.
+    History,
+}
+
+#[derive(Deserialize)]
+struct Sections {
+    #[serde(default)]
+    workloads: BTreeMap<String, OwnWorkload>,
+    #[serde(default)]
+    check: Vec<Section>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Section {
+    name: Spanned<String>,
+    workload: Option<String>,
+    command: Option<Vec<String>>,
+    when: Option<When>,
+    output: Option<String>,
+    within: Option<toml::Value>,
+    timeout: Option<toml::Value>,
+    suite: Option<Vec<String>>,
+    model: Option<Vec<String>>,
+    operations: Option<Vec<String>>,
+    partition_by: Option<String>,
+    log: Option<String>,
+    #[serde(default)]
+    assertions: bool,
+}
+
+impl Section {
+    fn method(&self) -> Result<(Method, Vec<String>), String> {
+        let uses_history =
+            self.command.iter().flatten().any(|word| word.replace(' ', "").contains("{{history"));
+        let when = self.when.unwrap_or(if uses_history { When::History } else { When::Always });
+        let model = Method::Model {
+            operations: self.operations.clone().unwrap_or_default(),
+            partition_by: self.partition_by.clone(),
+        };
+        let methods = [
+            self.command
+                .clone()
+                .map(|words| (Method::Output(when, self.output.clone().unwrap_or_default()), words)),
+            self.suite.clone().map(|words| (Method::Suite { is_typed: false }, words)),
+            self.model.clone().map(|words| (model, words)),
+            self.log.clone().map(|pattern| (Method::Log(pattern), Vec::new())),
+            self.assertions.then_some((Method::Assertions, Vec::new())),
+        ];
+        let Ok([(method, command)]) = <[_; 1]>::try_from(methods.into_iter().flatten().collect::<Vec<_>>())
+        else {
+            return Err("it needs exactly one of `command`, `suite`, `model`, `log` and `assertions = true`"
+                .to_owned());
+        };
+        let has_command = !matches!(method, Method::Log(_) | Method::Assertions);
+        let mistakes = [
+            (
+                self.command.is_none() && (self.when.is_some() || self.output.is_some()),
+                "`when` and `output` need `command`",
+            ),
+            (
+                self.model.is_none() && (self.operations.is_some() || self.partition_by.is_some()),
+                "`operations` and `partition_by` need `model`",
+            ),
+            (
+                self.within.is_some() && (self.command.is_none() || when == When::History),
+                "`within` needs `when` to be \"always\" or \"eventually\"",
+            ),
+            (self.timeout.is_some() && !has_command, "`timeout` needs a command"),
+            (
+                has_command && command.first().is_none_or(|program| program.trim().is_empty()),
+                "its command is empty",
+            ),
+            (
+                uses_history && when == When::Always,
+                "the history is incomplete during the run: use when = \"eventually\" or \"history\"",
+            ),
+        ];
+        mistakes
+            .into_iter()
+            .find(|(applies, _)| *applies)
+            .map_or(Ok((method, command)), |(_, why)| Err(why.to_owned()))
+    }
+
+    fn check(self, definition: &Definition) -> Result<Check, String> {
+        let line = definition.source[..self.name.span().start].matches('\n').count() + 1;
+        let place = format!("line {line} of the definition");
+        let duration = |key: &str, value: &Option<toml::Value>, usual| match value {
+            None => Ok(usual),
+            Some(value) => {
+                nemesis::duration(&value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+                    .map_err(|why| format!("`{key}`: {why}"))
+            }
+        };
+        let check = self.method().and_then(|(method, command)| {
+            let is_short =
+                matches!(method, Method::Output(When::Always | When::Eventually, _) | Method::Model { .. });
+            let check = Check {
+                name: self.name.get_ref().trim().to_owned(),
+                place: place.clone(),
+                workload: self.workload.as_deref().map(typed::name),
+                timeout: duration("timeout", &self.timeout, if is_short { TIMEOUT } else { LONG_TIMEOUT })?,
+                within: duration("within", &self.within, WITHIN)?,
+                method,
+                command,
+            };
+            check.validate(definition).map(|()| check)
+        });
+        check.map_err(|why| format!("the check {:?} in line {line}: {why}", self.name.get_ref()))
+    }
+}
+
+impl Check {
+    /// Returns whether it needs the running system.
+    pub fn is_live(&self) -> bool {
+        matches!(self.method, Method::Output(When::Always | When::Eventually, _) | Method::Suite { .. })
+    }
+
+    fn validate(&self, definition: &Definition) -> Result<(), String> {
+        if self.name.is_empty() || self.name.contains(char::is_control) || TAKEN.contains(&self.name.as_str())
+        {
+            return Err("name the rule in one line, such as \"no seat is sold twice\"".to_owned());
+        }
+        if let Method::Log(pattern) = &self.method {
+            checkers::LogPattern::new(pattern, Vec::new())?;
+        }
+        let history = matches!(self.method, Method::Output(..)).then_some(Path::new("history"));
+        let render = |last| placeholders(definition, last).render_check(&self.command, history);
+        match render(1)? == render(2)? || self.is_live() {
+            true => Ok(()),
+            false => Err("it runs when the nodes have stopped, so it cannot use their addresses; use when = \"eventually\"".to_owned()),
+        }
+    }
+}
+
+/// Returns the variables of commands that run where clients run: those of the first node for clients.
+pub fn client_variables(
+    definition: &Definition,
+    addresses: &[(NodeId, std::net::IpAddr)],
+    dir: &Path,
+) -> Option<Variables> {
+    let application = definition.application();
+    let mut all = Variables::of_cluster(definition, addresses, dir).into_iter();
+    all.find(|variables| application.serves_clients(NodeId(variables.node.id)))
+}
+
+/// Returns the variables of a cluster that does not run. `last` varies its addresses.
+pub fn placeholders(definition: &Definition, last: u8) -> Variables {
+    let address = |node| (node, Ipv4Addr::new(0, 0, 0, last).into());
+    let addresses: Vec<_> = NodeId::all(definition.nodes).into_iter().map(address).collect();
+    client_variables(definition, &addresses, Path::new("."))
+        .unwrap_or_else(|| Variables::imaginary(definition).swap_remove(0))
+}
+
+impl Rules {
+    /// Reads the rules of a system; a protocol has none.
+    ///
+    /// # Errors
+    /// If they are invalid: where, and why.
+    pub fn of_system(system: &SystemSpec) -> Result<Rules, String> {
+        if let SystemSpec::Defined(definition) = system {
+            Rules::of(definition)
+        } else {
+            Ok(Rules::default())
+        }
+    }
+
+    /// Like [`Rules::of_system`], for a definition.
+    pub fn of(definition: &Definition) -> Result<Rules, String> {
+        let Sections { workloads, check } =
+            toml::from_str(&definition.source).map_err(|error| error.to_string())?;
+        let checks = check.into_iter().map(|section| section.check(definition)).collect::<Result<_, _>>()?;
+        let rules = Rules { workloads, checks };
+        for (name, workload) in &rules.workloads {
+            rules.validate_workload(name, workload).map_err(|why| format!("[workloads.{name}] {why}"))?;
+        }
+        for (at, check) in rules.checks.iter().enumerate() {
+            let earlier = &rules.checks[..at];
+            rules
+                .validate_check(check, earlier)
+                .map_err(|why| format!("the check {:?} in {}: {why}", check.name, check.place))?;
+        }
+        Ok(rules)
+    }
+
+    fn validate_workload(&self, name: &str, workload: &OwnWorkload) -> Result<(), String> {
+        let is_plain =
+            !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+        if !is_plain || workloads::lookup(name).is_ok() || typed::name(name) == NONE {
+            return Err(
+                "needs a name of letters, digits and hyphens that no workload of Tribunal has".to_owned()
+            );
+        }
+        workload.check()?;
+        match self.checks.iter().any(|check| check.applies_to(name)) {
+            true => Ok(()),
+            false => {
+                Err("has no rule, so no run could be invalid: add a [[check]] (docs/reference/checks.md)"
+                    .to_owned())
+            }
+        }
+    }
+
+    fn validate_check(&self, check: &Check, earlier: &[Check]) -> Result<(), String> {
+        if earlier.iter().any(|other| other.name == check.name) {
+            return Err("another check has this name".to_owned());
+        }
+        let is_known = |name: &&String| {
+            self.workload(name).is_some() || workloads::lookup(name).is_ok() || *name == NONE
+        };
+        if let Some(name) = check.workload.as_ref().filter(|name| !is_known(name)) {
+            let hint = suggest::hint(name, self.workloads.keys().map(String::as_str));
+            return Err(format!("there is no workload {name:?}{hint}"));
+        }
+        Ok(())
+    }
+
+    /// Returns the workload of the user with this name, as the definition spells it.
+    pub fn workload(&self, name: &str) -> Option<(&String, &OwnWorkload)> {
+        self.workloads.iter().find(|(own, _)| typed::name(own) == typed::name(name))
+    }
+
+    /// Returns the checks of a test with this workload: those of the definition, and the command of the test.
+    pub fn checks_of(self, spec: &TestSpec, workload: &str) -> Vec<Check> {
+        let typed = (!spec.command.is_empty()).then(|| Check {
+            name: "the command succeeds".to_owned(),
+            place: "the command line".to_owned(),
+            workload: None,
+            method: Method::Suite { is_typed: true },
+            command: spec.command.clone(),
+            timeout: LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2)),
+            within: WITHIN,
+        });
+        self.checks.into_iter().filter(|check| check.applies_to(workload)).chain(typed).collect()
+    }
+}
+
+impl Check {
+    fn applies_to(&self, workload: &str) -> bool {
+        let plain = |name: &str| {
+            workloads::lookup(name).map_or_else(|_| typed::name(name), |known| known.name.to_owned())
+        };
+        self.workload.as_ref().is_none_or(|own| plain(own) == plain(workload))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rules(check: &str) -> Result<Rules, String> {
+        let text = "name = 'shop'\n[[process]]\nname = 'a'\nstart = ['a']\nports = { client = 1 }\n[client]\ncommand = ['c']\n\
+                    [workloads.seats.operations]\nbuy = {}\n[[check]]\nname = 'rule'\n";
+        Rules::of(&Definition::parse(&format!("{text}{check}"), None)?)
+    }
+
+    #[test]
+    fn a_command_runs_all_the_time_unless_it_reads_the_history() {
+        for (check, when) in [
+            ("command = ['q', '{{ ip }}']", When::Always),
+            ("command = ['q', '{{history}}']", When::History),
+            (
+                "command = ['q', '{{ ip }}', '{{ history }}']\nwhen = 'eventually'\nwithin = 5",
+                When::Eventually,
+            ),
+        ] {
+            assert_eq!(
+                rules(check).unwrap().checks[0].method,
+                Method::Output(when, String::new()),
+                "{check}"
+            );
+        }
+    }
+
+    #[test]
+    fn mistakes_are_refused_with_their_line() {
+        for (check, expected) in [
+            ("", "in line 11: it needs exactly one of"),
+            ("log = 'a'\nsuite = ['b']", "exactly one of"),
+            ("log = '('", "not a regular expression"),
+            ("log = 'a'\nwhen = 'always'", "need `command`"),
+            ("comand = ['q']", "line 12"),
+            ("command = []", "is empty"),
+            ("command = ['q', '{{ ipp }}']", "ipp"),
+            ("command = ['q', '{{ history }}']\nwhen = 'always'", "incomplete during the run"),
+            ("command = ['q', '{{ history }}', '{{ ip }}']", "cannot use their addresses"),
+            ("command = ['q']\nwithin = 'soon'", "not a duration"),
+            ("log = 'a'\nworkload = 'register'", "[workloads.seats] has no rule"),
+            ("log = 'a'\n[[check]]\nname = 'b'\nlog = 'b'\nworkload = 'seat'", "did you mean"),
+            ("log = 'a'\n[[check]]\nname = 'rule'\nlog = 'b'", "another check has this name"),
+        ] {
+            let error = rules(check).unwrap_err();
+            assert!(error.contains(expected), "{check}: {error}");
+        }
+    }
+}

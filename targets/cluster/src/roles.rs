@@ -1,0 +1,62 @@
+//! Roles: groups of nodes that run the same processes.
+
+use history::NodeId;
+
+/// The roles of a cluster, such as `db` and `app`. Nodes are numbered in the order of their roles. Empty if all nodes are alike.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Roles(Vec<(String, Vec<NodeId>)>);
+
+impl Roles {
+    /// Creates the roles with these names and numbers of nodes.
+    pub fn new(counts: impl IntoIterator<Item = (String, u16)>) -> Roles {
+        let mut ids = (1..=u16::MAX).map(NodeId);
+        Roles(
+            counts
+                .into_iter()
+                .map(|(role, count)| (role, ids.by_ref().take(count.into()).collect()))
+                .collect(),
+        )
+    }
+
+    /// Returns whether all nodes are alike.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns each role with its nodes.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[NodeId])> {
+        self.0.iter().map(|(role, nodes)| (role.as_str(), nodes.as_slice()))
+    }
+
+    /// Returns the role of a node.
+    pub fn of(&self, node: NodeId) -> Option<&str> {
+        self.iter().find(|(_, nodes)| nodes.contains(&node)).map(|(role, _)| role)
+    }
+
+    /// Returns the name of a node: that of its role, with a number if the role has several nodes. Without roles it is `n1`, `n2`, ….
+    pub fn name(&self, node: NodeId) -> String {
+        match self.iter().find(|(_, nodes)| nodes.contains(&node)) {
+            Some((role, [_])) => role.to_owned(),
+            Some((role, nodes)) => format!("{role}{}", node.0 - nodes[0].0 + 1),
+            None => format!("n{}", node.0),
+        }
+    }
+
+    /// Returns the names of all nodes, in the order of their numbers.
+    pub fn names(&self) -> Vec<String> {
+        self.iter().flat_map(|(_, nodes)| nodes).map(|node| self.name(*node)).collect()
+    }
+
+    /// Returns the role that the name of a node begins with. No role ends with a digit.
+    pub fn in_name(name: &str) -> &str {
+        name.trim_end_matches(|c: char| c.is_ascii_digit())
+    }
+
+    /// Returns the nodes that a word stands for: those of a role, or the one with this name.
+    pub fn select(&self, word: &str) -> Option<Vec<NodeId>> {
+        let is_named = |name: &str| history::typed::name(name) == history::typed::name(word);
+        let of_role = self.iter().find(|(role, _)| is_named(role)).map(|(_, nodes)| nodes.to_vec());
+        let mut all = self.iter().flat_map(|(_, nodes)| nodes);
+        of_role.or_else(|| all.find(|node| is_named(&self.name(**node))).map(|node| vec![*node]))
+    }
+}

@@ -1,0 +1,126 @@
+//! Runs a short command of a definition, such as a probe or a check, and collects its output.
+
+use linux::process;
+use linux::tether::Tether;
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use nix::sys::signal::Signal;
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The size of the longest output, in bytes. It is kept in memory.
+const MAX_OUTPUT: u64 = 64 << 20;
+
+/// A command that has exited.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Finished {
+    /// Its exit status.
+    pub status: ExitStatus,
+    /// Its standard output.
+    pub output: String,
+    /// Its standard error.
+    pub errors: String,
+}
+
+/// Returns the command with this program and these arguments, to be run in `directory`.
+///
+/// # Errors
+/// If there is no program.
+pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
+    let (program, args) = words.split_first().ok_or("the command is empty")?;
+    let mut command = Command::new(program);
+    command.args(args).current_dir(directory).stdin(Stdio::null());
+    Ok(command)
+}
+
+/// Starts a command in a process group that is killed when the tether is dropped, or this process ends.
+///
+/// # Errors
+/// If it cannot be started.
+pub fn spawn_tethered(command: &mut Command) -> io::Result<(Child, Option<Tether>)> {
+    process::kill_on_parent_exit(command);
+    let child = command.process_group(0).spawn()?;
+    // Without a shell, only the processes that the command starts may be left.
+    let tether = Tether::hold(child.id()).ok();
+    Ok((child, tether))
+}
+
+/// Runs a command for at most `limit`. With `stop`, it runs for the harness: it ends when that becomes true, and leaves no process
+/// behind. Without, it is part of a node.
+///
+/// # Errors
+/// If it cannot be started, or was ended.
+pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> Result<Finished, String> {
+    let program = command.get_program().display().to_string();
+    let failed = |error: io::Error| format!("{program}: {error}");
+    // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind do not matter.
+    let file = || -> io::Result<File> { Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into()) };
+    let (output, errors) = (file().map_err(failed)?, file().map_err(failed)?);
+    command.stdout(output.try_clone().map_err(failed)?).stderr(errors.try_clone().map_err(failed)?);
+    let spawned = if stop.is_some() {
+        spawn_tethered(&mut command)
+    } else {
+        command.spawn().map(|child| (child, None))
+    };
+    let ((mut child, _tether), begin) = (spawned.map_err(failed)?, Instant::now());
+    let is_too_long = |file: &File| file.metadata().is_ok_and(|file| file.len() > MAX_OUTPUT);
+    loop {
+        let status = child.try_wait().map_err(failed)?;
+        let why = if is_too_long(&output) || is_too_long(&errors) {
+            format!("printed more than {} MiB", MAX_OUTPUT >> 20)
+        } else if let Some(status) = status {
+            return Ok(Finished {
+                status,
+                output: read(output).map_err(failed)?,
+                errors: read(errors).map_err(failed)?,
+            });
+        } else if begin.elapsed() >= limit {
+            format!("did not exit within {} s", limit.as_secs_f64())
+        } else if stop.is_some_and(|stop| stop.load(Ordering::Relaxed)) {
+            "was interrupted".to_owned()
+        } else {
+            sleep(POLL_INTERVAL);
+            continue;
+        };
+        if status.is_none() {
+            // It was not reaped yet, so its id is still its own.
+            let _ended = process::signal_all(child.id(), Signal::SIGKILL as i32);
+            let _status = child.wait();
+        }
+        return Err(format!("{program} {why}"));
+    }
+}
+
+impl Finished {
+    /// Returns the output if the command has succeeded.
+    ///
+    /// # Errors
+    /// Otherwise the status and the last lines of its errors, or else of its output.
+    pub fn success(self) -> Result<String, String> {
+        if self.status.success() {
+            return Ok(self.output);
+        }
+        let text = if self.errors.trim().is_empty() { &self.output } else { &self.errors };
+        let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        Err(format!(
+            "{}: {}",
+            self.status,
+            crate::drivers::excerpt(&lines[lines.len().saturating_sub(2)..].join(" "))
+        ))
+    }
+}
+
+/// Returns the whole content of a file.
+fn read(mut file: File) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.rewind()?;
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
