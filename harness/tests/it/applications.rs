@@ -1,6 +1,12 @@
 //! Applications: roles, operations and checks of the user, and test suites.
 
-use crate::test_program::{ProgramResult, json_file, processes_with, run, tribunal, wait_until};
+use crate::containers::static_program;
+use crate::ssh_hosts::SshHosts;
+use crate::system_targets::PythonImage;
+use crate::test_program::{
+    ProgramResult, json_file, latest_digest, processes_with, run, tribunal, wait_until,
+};
+use crate::vm::kernel;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
@@ -26,7 +32,8 @@ struct Project(TempDir);
 
 impl Project {
     fn votes(definition: &str) -> Project {
-        let project = Project(TempDir::new().expect("there is a temporary directory"));
+        // SSH hosts have the files of this machine, except those in /tmp.
+        let project = Project(TempDir::new_in("/var/tmp").expect("there is a temporary directory"));
         project.write("app.toml", definition);
         project.write("votes.py", include_str!("applications/votes.py"));
         project
@@ -258,6 +265,49 @@ fn a_test_suite_finds_a_retry_that_is_not_idempotent_and_ends_with_a_killed_run(
     test.kill().unwrap();
     test.wait().unwrap();
     wait_until("nothing is left", || processes_with(project.0.path(), "").is_empty());
+}
+
+/// Checks that the planted bug is found on a target, where the web servers reach the store by its name.
+fn find_the_bug_by_name(project: &Project, target: &str) {
+    let options = QUIET.replace("--on local", target);
+    project.expect(1, &format!("test app.toml {options} --set twice=true --set store=store"));
+    let reports = project.reports();
+    assert!(
+        CHECKS.iter().filter_map(|check| reports.get(*check)).all(|report| report["verdict"] == "invalid"),
+        "{reports:?}"
+    );
+}
+
+#[test]
+#[ignore = "soak: starts containers"]
+fn soak_roles_and_checks_work_in_containers() {
+    static_program();
+    let image = PythonImage::make();
+    find_the_bug_by_name(&Project::votes(VOTES), &format!("--on docker --image {}", image.0));
+}
+
+#[test]
+#[ignore = "soak: starts hosts"]
+fn soak_roles_and_checks_work_on_ssh_hosts() {
+    let project = Project::votes(VOTES.rsplit_once("[[check]]").unwrap().0);
+    let hosts = SshHosts::up(project.0.path());
+    find_the_bug_by_name(&project, &format!("--on ssh {}", hosts.args().join(" ")));
+}
+
+#[test]
+#[ignore = "soak: runs Python in a virtual machine"]
+fn soak_roles_and_checks_work_in_a_virtual_machine_and_repeat_exactly() {
+    static_program();
+    let image = PythonImage::make();
+    // Python is slow in an emulated processor.
+    let project = Project::votes(&VOTES.replace("within = \"1s\"", "within = \"1s\"\ntimeout = \"60s\""));
+    find_the_bug_by_name(
+        &project,
+        &format!("--on vm --kernel {} --image {} --concurrency 2", kernel(), image.0),
+    );
+    let digest = latest_digest(&project.path("store"));
+    project.expect(1, "replay store/latest");
+    assert_eq!(latest_digest(&project.path("store")), digest);
 }
 
 /// Pauses each server of the shop in turn, for longer than a lease and than a transaction may be idle.

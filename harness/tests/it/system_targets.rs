@@ -11,10 +11,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// An image with Python and nothing else, made of this machine's files, and removed on drop.
-struct PythonImage(String);
+pub struct PythonImage(pub String);
 
 impl PythonImage {
-    fn make() -> PythonImage {
+    /// Makes the image.
+    pub fn make() -> PythonImage {
         let name = format!("tribunal-test-python-{}", std::process::id());
         let script = r#"
             files=$(ldd /usr/bin/python3 | grep -o '/[^ ]*'; ls -d /usr/lib/python3.*)
