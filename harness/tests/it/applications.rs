@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 const VOTES: &str = include_str!("applications/votes.toml");
 const CHECKS: [&str; 6] = [
-    "nobody votes twice",
+    "no vote counts twice",
     "the total is that of the votes",
     "no count is above the votes",
     "each poll is a counter",
@@ -138,7 +138,7 @@ fn a_sound_application_passes_every_kind_of_check() {
     );
     let doctor = project.expect(0, "doctor app.toml --on local").out;
     assert!(
-        ["nobody votes twice: holds", "vote {", "count {"].iter().all(|step| doctor.contains(step)),
+        ["no vote counts twice: holds", "vote {", "count {"].iter().all(|step| doctor.contains(step)),
         "{doctor}"
     );
     assert!(
@@ -161,7 +161,7 @@ fn every_kind_of_check_finds_a_planted_bug_and_a_copied_run_starts_no_command() 
     for check in CHECKS {
         assert_eq!(project.reports()[check]["verdict"], "invalid", "{check}");
     }
-    let events = project.events_of("nobody votes twice");
+    let events = project.events_of("no vote counts twice");
     assert!(
         events.len() == 2 && events[0].contains("→ web") && events[0].contains("vote {\"poll\""),
         "{events:?}"
