@@ -113,6 +113,7 @@ pub use run::errors::Errors;
 pub use run::faults::{FaultSpan, fault_spans};
 pub use run::invariants::Invariants;
 pub use run::log_pattern::LogPattern;
+pub use run::own_faults::OwnFaultCoverage;
 pub use run::stats::Stats;
 pub use run::unexpected_exits::UnexpectedExits;
 pub use sequential::Sequential;

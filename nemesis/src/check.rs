@@ -27,7 +27,8 @@ pub(crate) fn check(step: &PlanStep, nodes: u16) -> Result<(), String> {
                 if grudge.values().all(Vec::is_empty) {
                     return Err("the grudge cuts no link: list senders to cut off for some node".to_owned());
                 }
-                grudge.keys().chain(grudge.values().flatten()).try_for_each(|node| check_node(*node, nodes))
+                let named = grudge.keys().chain(grudge.values().flatten());
+                named.filter(|node| **node != NodeId::CLIENTS).try_for_each(|node| check_node(*node, nodes))
             }
             Shape::Halves | Shape::Bridge | Shape::MajoritiesRing => Ok(()),
         },

@@ -173,15 +173,18 @@ impl PlanExecutor {
 
     fn begin(&mut self, step: PlanStep, view: &ClusterView, actions: &mut Vec<NemesisAction>) {
         match (&step.intent, step.when) {
-            (Intent::Repair(kind), _) => {
-                let kind = *kind;
+            (intent, _)
+                if intent.is_repair()
+                    && (matches!(intent, Intent::Repair(_)) || intent.own_name().is_some()) =>
+            {
+                let kind = intent.kind();
                 self.series.retain(|(_, fault)| fault.kind() != kind);
                 let (over, waiting) =
                     self.waiting.drain(..).partition(|(step, _)| step.intent.kind() == kind);
                 self.waiting = waiting;
                 actions
                     .extend(over.iter().map(|(step, _): &(PlanStep, _)| unmet(step, "the repair was due")));
-                actions.push(NemesisAction::Inject(Fault::Repair { kind }));
+                actions.push(NemesisAction::Inject(intent.without_victims()));
             }
             (_, Some(event)) => {
                 let already = view.nodes_for(event).to_vec();

@@ -27,7 +27,7 @@ struct NemesisFile {
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FaultTable {
-    kind: Notation<FaultKind>,
+    kind: Option<Notation<FaultKind>>,
     #[serde(rename = "how")]
     variant: Option<String>,
     of: Option<Notation<Selector>>,
@@ -45,6 +45,8 @@ struct FaultTable {
     up_ms: Option<Notation<NumberRange>>,
     delay_ms: Option<Notation<NumberRange>>,
     grudge: Option<BTreeMap<String, Vec<Notation<NodeId>>>>,
+    /// The name of a fault of the definition, in place of `kind`.
+    own: Option<MessageKind>,
 }
 
 /// A value with its own notation in this file.
@@ -92,12 +94,18 @@ fn explained(error: &toml::de::Error) -> String {
 
 impl FaultTable {
     fn spec(self) -> Result<FaultSpec, String> {
-        let Notation(kind) = self.kind;
+        let kind = match (self.kind, self.own, self.only) {
+            (Some(Notation(kind)), None, only) if only.is_none() || kind != FaultKind::Damage => kind,
+            (None, Some(_), None) if self.of.is_some() && self.variant.is_none() => FaultKind::Damage,
+            (None, None, _) => return Err("missing field `kind`".to_owned()),
+            (_, None, _) => return Err("only variants of packets can have `only`".to_owned()),
+            _ => return Err("`own` needs `of`, and excludes `kind`, `how` and `only`".to_owned()),
+        };
         let variant = self.variant.map(|name| variant_named(kind, &typed::name(&name))).transpose()?;
         let range = |written: Option<Notation<NumberRange>>| written.map(|Notation(range)| range);
         let numbers = FaultParameters {
             trouble: self.trouble.map(|Notation(trouble)| trouble),
-            only: self.only,
+            only: self.only.or(self.own),
             jump_ms: range(self.jump_ms),
             rate_ppm: range(self.rate_ppm),
             every_ms: range(self.every_ms),

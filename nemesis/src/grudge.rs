@@ -54,7 +54,8 @@ impl Shape {
             }
             Shape::Grudge(grudge) => {
                 let links = grudge.iter().flat_map(|(receiver, senders)| one_way(senders, &[*receiver]));
-                links.filter(|link| nodes.contains(&link.from) && nodes.contains(&link.to)).collect()
+                let exists = |end| nodes.contains(&end) || end == NodeId::CLIENTS;
+                links.filter(|link| exists(link.from) && exists(link.to)).collect()
             }
         };
         links.sort_unstable();

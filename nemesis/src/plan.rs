@@ -1,7 +1,7 @@
 //! Plans: which intent is due when. A plan can be generated or written by hand.
 
 use crate::typed_json::{normalized, without_comments};
-use crate::{Intent, check::check};
+use crate::{Intent, check::check, own};
 use history::{AwaitedEvent, Time};
 use serde::de::{Deserializer, Error as _};
 use serde::ser::{SerializeTuple, Serializer};
@@ -55,7 +55,7 @@ impl PlanStep {
         Ok(PlanStep {
             at: time(&at)?,
             when: when.map(normalized).map(awaited_event).transpose()?,
-            intent: Intent::deserialize(normalized(intent)).map_err(|error| error.to_string())?,
+            intent: own::read_intent(normalized(intent)).map_err(|error| error.to_string())?,
         })
     }
 }
@@ -136,7 +136,7 @@ impl Serialize for PlanStep {
         if let Some(event) = &self.when {
             tuple.serialize_element(event)?;
         }
-        tuple.serialize_element(&self.intent)?;
+        tuple.serialize_element(&own::Written(&self.intent))?;
         tuple.end()
     }
 }

@@ -78,14 +78,12 @@ fn nodes(word: &str, roles: &Roles) -> Option<Vec<NodeId>> {
 }
 
 fn numbers(nodes: &[NodeId]) -> String {
-    nodes.iter().map(|node| format!("n{}", node.0)).collect::<Vec<_>>().join("+")
+    let number =
+        |node: &NodeId| if *node == NodeId::CLIENTS { node.to_string() } else { format!("n{}", node.0) };
+    nodes.iter().map(number).collect::<Vec<_>>().join("+")
 }
 
 fn unknown(word: &str, roles: &Roles) -> String {
-    if word == "clients" {
-        return "links of clients cannot be cut; put a proxy into a role of its own, and cut its links"
-            .to_owned();
-    }
     let known: Vec<&str> = roles.iter().map(|(role, _)| role).collect();
     format!("{word:?} is no role, node, variant or selector; roles: {}", known.join(", "))
 }
@@ -124,6 +122,7 @@ mod tests {
             ("kill:db,pause:cache", "kill:n1+n2+n3,pause:n4", "kill:db,pause:cache"),
             ("kill:restart:app2+n1@started", "kill:restart:n6+n1@started", "kill:restart:app2+db1@started"),
             ("partition:app/db1", "partition:n5+n6/n1", "partition:db1/app"),
+            ("partition:clients/app", "partition:clients/n5+n6", "partition:app/clients"),
             ("kill:app:one", "kill:n5,kill:n6", "kill:app1,kill:app2"),
             (
                 "kill:majority:db",
@@ -149,7 +148,6 @@ mod tests {
         for (typed, expected) in [
             ("kill:bd", "roles: db, cache, app"),
             ("partition:app/bd", "\"bd\" is no role"),
-            ("partition:clients/app", "put a proxy"),
             ("kill:app:minority", "2 nodes have no minority"),
             ("kill:loop", "rename the role"),
         ] {

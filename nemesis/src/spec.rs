@@ -1,7 +1,7 @@
 //! The faults to inject, as requested by the user.
 
 use crate::check::check_node;
-use crate::{DurationRange, FaultVariant, Selector};
+use crate::{DurationRange, FaultVariant, Selector, own};
 use cluster::Abilities;
 use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -151,8 +151,9 @@ impl FaultSpec {
         let mut words = words.split(':');
         let name = words.next().unwrap_or_default();
         let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == name);
-        let mut spec =
-            FaultSpec { when, ..FaultSpec::from(kind.ok_or_else(|| unknown_kind(name, possible))?) };
+        let own = name.strip_prefix(own::PREFIX).map(str::parse).transpose()?.map(FaultSpec::own);
+        let spec = own.or(kind.map(FaultSpec::from)).ok_or_else(|| unknown_kind(name, possible))?;
+        let mut spec = FaultSpec { when, ..spec };
         for word in words {
             spec.apply(word).map_err(|why| format!("{item}: {why}"))?;
         }
@@ -171,7 +172,7 @@ impl FaultSpec {
         };
         let grudge = self.parameters.grudge.iter().flatten();
         let grudge = grudge.flat_map(|(receiver, senders)| [receiver].into_iter().chain(senders));
-        let mut named = of.iter().chain(grudge);
+        let mut named = of.iter().chain(grudge.filter(|node| **node != NodeId::CLIENTS));
         named.try_for_each(|node| check_node(*node, nodes)).map_err(|why| format!("{self}: {why}"))
     }
 
@@ -181,7 +182,7 @@ impl FaultSpec {
     /// If it does not, with the kinds that it knows.
     pub fn check_messages(&self, known: &[MessageKind]) -> Result<(), String> {
         let awaited = if let Some(AwaitedEvent::Received(kind)) = self.when { Some(kind) } else { None };
-        let named = awaited.into_iter().chain(self.parameters.only);
+        let named = awaited.into_iter().chain(self.parameters.only.filter(|_| self.own_name().is_none()));
         let Some(unknown) = named.into_iter().find(|kind| !known.contains(kind)) else { return Ok(()) };
         if known.is_empty() {
             return Err(format!("{self}: only the simulator distinguishes messages; use --on sim"));
@@ -200,6 +201,10 @@ impl FaultSpec {
         if let Some(sides) = word.split_once('/').filter(|_| self.kind == FaultKind::Partition) {
             self.parameters.grudge = Some(grudge_between(sides)?);
             return self.apply("grudge");
+        }
+        if self.own_name().is_some() && self.of.is_none() {
+            self.of = Some(word.parse()?);
+            return Ok(());
         }
         if let Some((variant, _, _)) = FaultVariant::of(self.kind).find(|(_, name, _)| *name == word) {
             return match self.variant.replace(variant) {
@@ -245,7 +250,8 @@ impl FaultSpec {
         if *of == Some(Selector::Subject) && when.is_none() {
             return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
         }
-        if numbers.only.is_some() && (*kind != FaultKind::Packets || variant.is_none()) {
+        let is_own = self.own_name().is_some() && variant.is_none();
+        if numbers.only.is_some() && !is_own && (*kind != FaultKind::Packets || variant.is_none()) {
             let why =
                 "only variants of packets can be limited to one kind of messages, as in packets:loss=append";
             return Err(why.to_owned());
@@ -297,12 +303,13 @@ fn unknown_kind(name: &str, possible: &[FaultKind]) -> String {
 /// As `--nemesis` accepts it, without what only a file can set.
 impl fmt::Display for FaultSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.kind.fmt(f)?;
+        let own = self.own_name();
+        own.as_ref().map_or(self.kind.to_string(), |name| format!("{}{name}", own::PREFIX)).fmt(f)?;
         match self.parameters.grudge.as_ref().and_then(sides) {
             Some(sides) => write!(f, ":{sides}")?,
             None => self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?,
         }
-        self.parameters.only.iter().try_for_each(|only| write!(f, "={only}"))?;
+        self.parameters.only.iter().filter(|_| own.is_none()).try_for_each(|only| write!(f, "={only}"))?;
         self.of.iter().try_for_each(|of| write!(f, ":{of}"))?;
         self.when.iter().try_for_each(|when| write!(f, "@{when}"))
     }

@@ -184,11 +184,14 @@ fn measure_outcomes(report: Report, record: &MeasuredRun<'_>) -> Report {
 }
 
 fn measure_recoveries(mut report: Report, record: &MeasuredRun<'_>) -> Report {
-    let mut recoveries: BTreeMap<(FaultKind, bool), Vec<Option<Duration>>> = BTreeMap::new();
+    let mut recoveries: BTreeMap<(FaultKind, &str, bool), Vec<Option<Duration>>> = BTreeMap::new();
     for (change, recovery) in record.changes.iter().zip(record.recoveries()) {
-        recoveries.entry((change.fault.kind(), change.fault.is_repair())).or_default().push(recovery);
+        recoveries
+            .entry((change.fault.kind(), change.fault.label(), change.fault.is_repair()))
+            .or_default()
+            .push(recovery);
     }
-    for ((kind, repair), recoveries) in &recoveries {
+    for ((_, kind, repair), recoveries) in &recoveries {
         let name = format!("recovery after {}{kind}", if *repair { "repair of " } else { "" });
         report = report.measure(&name, format_recoveries(recoveries));
     }

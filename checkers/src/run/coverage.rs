@@ -143,7 +143,7 @@ impl Summary {
             self.nodes.extend(join);
             self.nodes.retain(|node| !leave.contains(node));
         }
-        if !fault.is_repair() {
+        if !fault.is_repair() && fault.as_own().is_none() {
             let place = match result {
                 Injection::Installed(_) => 0,
                 Injection::Skipped(_) => 1,
@@ -230,6 +230,8 @@ impl Coverage {
             unknown_reasons.push(ENDED_EARLY.to_owned());
         } else if !summary.phases.contains(&Phase::Final) {
             unknown_reasons.push("there was no final phase, so the final state was not read".to_owned());
+        } else if !summary.ok.contains_key(&Phase::Final) {
+            unknown_reasons.push("nothing succeeded in the final phase, which had no operations".to_owned());
         } else if summary.count(Phase::Final) == 0 {
             unknown_reasons.push(format!(
                 "nothing succeeded in the final phase, so the final state was not read{NOT_RECOVERED}"

@@ -72,8 +72,11 @@ fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
                 orders.push(order(fault.as_ref(), None));
             }
             Event::Injected { fault, result } => {
-                let result = Some((index, result.as_ref()));
-                match open.iter().position(|at| orders[*at].fault == fault.as_ref()) {
+                // A fault of the user is skipped at once, while an equal one is still in progress.
+                let is_last = fault.as_own().is_some() && matches!(**result, Injection::Skipped(_));
+                let (result, is_equal) =
+                    (Some((index, result.as_ref())), |at: &usize| orders[*at].fault == fault.as_ref());
+                match if is_last { open.iter().rposition(is_equal) } else { open.iter().position(is_equal) } {
                     Some(at) => orders[open.remove(at)].result = result,
                     None => orders.push(order(fault.as_ref(), result)),
                 }
@@ -112,7 +115,7 @@ pub(crate) enum ExitCause {
 pub(crate) fn expected_exits(fault: &Fault) -> Option<(ExitCause, &[NodeId])> {
     match fault {
         Fault::Sicken { nodes, illness } if illness.is_failure() => Some((ExitCause::FailingDisk, nodes)),
-        Fault::Damage { nodes, .. } => Some((ExitCause::CorruptedData, nodes)),
+        Fault::Damage { nodes, .. } if fault.as_own().is_none() => Some((ExitCause::CorruptedData, nodes)),
         Fault::Press { nodes, pressure: Pressure::Memory { .. } } => Some((ExitCause::MemoryLimit, nodes)),
         _ => None,
     }
@@ -175,6 +178,7 @@ impl<'h> FaultSpan<'h> {
             Fault::Repair { kind: repaired } => {
                 (*repaired == kind || stops_nodes(*repaired) && stops_nodes(kind), true)
             }
+            own if own.as_own().is_some() => (*own == self.fault.repair(), true),
             Fault::Members { .. } if kind == FaultKind::Members => (true, true),
             // A node that joins is started.
             Fault::Start { .. } | Fault::Members { .. } => (stops_nodes(kind), false),

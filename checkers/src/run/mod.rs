@@ -8,6 +8,7 @@ pub(crate) mod errors;
 pub(crate) mod faults;
 pub(crate) mod invariants;
 pub(crate) mod log_pattern;
+pub(crate) mod own_faults;
 mod quiet_failures;
 pub(crate) mod stats;
 pub(crate) mod unexpected_exits;

@@ -210,6 +210,9 @@ pub enum Fault {
         pressure: Pressure,
     },
     /// Corrupts the data of these nodes: each is killed, its files are changed, and it is started again.
+    ///
+    /// This variant also carries the faults that a user defines ([`Fault::own`]).
+    #[serde(alias = "own", deserialize_with = "super::own_fault::read")]
     Damage {
         /// The affected nodes.
         nodes: Vec<NodeId>,
@@ -293,6 +296,7 @@ impl Fault {
             Fault::Members { join, leave } => [join.as_slice(), leave].concat(),
             Fault::Repair { .. } => Vec::new(),
         };
+        victims.retain(|node| *node != NodeId::CLIENTS);
         victims.sort_unstable();
         victims.dedup();
         victims
@@ -301,6 +305,7 @@ impl Fault {
     /// Whether this undoes faults instead of injecting one.
     pub fn is_repair(&self) -> bool {
         matches!(self, Fault::Start { .. } | Fault::Resume { .. } | Fault::Repair { .. })
+            || self.as_own().is_some_and(|own| own.repair)
     }
 }
 
@@ -427,7 +432,11 @@ impl fmt::Display for Fault {
             }
             Fault::Sicken { nodes, illness } => write!(f, "disk fault on {}: {illness}", names(nodes)),
             Fault::Press { nodes, pressure } => write!(f, "pressure on {}: {pressure}", names(nodes)),
-            Fault::Damage { nodes, damage } => write!(f, "damage {}: {damage}", names(nodes)),
+            Fault::Damage { nodes, damage } => match self.as_own() {
+                Some(own) if own.repair => write!(f, "repair {}", own.name),
+                Some(own) => write!(f, "{} {}", own.name, names(nodes)),
+                None => write!(f, "damage {}: {damage}", names(nodes)),
+            },
             Fault::Members { join, leave } => {
                 let changes = |nodes: &[NodeId], verb: &str| {
                     (!nodes.is_empty()).then(|| format!("{verb} {}", names(nodes)))

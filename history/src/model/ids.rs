@@ -43,6 +43,9 @@ pub struct Key(pub u64);
 pub struct Value(pub i64);
 
 impl NodeId {
+    /// All clients together, as one end of a [`Link`](crate::Link) that is cut. It is no node.
+    pub const CLIENTS: NodeId = NodeId(u16::MAX);
+
     /// Returns the nodes of a cluster of `count` nodes: `n1`, `n2`, ….
     pub fn all(count: u16) -> Vec<NodeId> {
         (1..=count).map(NodeId).collect()
@@ -57,6 +60,9 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if *self == NodeId::CLIENTS {
+            return f.write_str("clients");
+        }
         write_name(f, |names| names.node(*self)).unwrap_or_else(|| write!(f, "n{}", self.0))
     }
 }
@@ -83,6 +89,7 @@ impl FromStr for NodeId {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.strip_prefix('n').and_then(|digits| digits.parse().ok()).filter(|n| *n > 0);
-        number.map(NodeId).ok_or_else(|| format!("{text:?} is not a node: nodes are n1, n2, …"))
+        let node = number.map(NodeId).or((text == "clients").then_some(NodeId::CLIENTS));
+        node.ok_or_else(|| format!("{text:?} is not a node: nodes are n1, n2, …"))
     }
 }

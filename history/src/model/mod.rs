@@ -12,5 +12,6 @@ pub(crate) mod members;
 pub(crate) mod message_kind;
 pub(crate) mod outcome;
 pub mod own;
+pub mod own_fault;
 pub(crate) mod sequence;
 pub(crate) mod time;

@@ -34,8 +34,16 @@ pub(crate) fn draw(spec: &FaultSpec, sure: bool, lasting: Duration, rng: &mut Rn
         }
         FaultKind::Damage => {
             let of = if open { Selector::One } else { selector };
-            Intent::Damage { of, damage: draw_corruption(spec.variant, rng) }
+            let own = spec.own_name().map(|name| FileCorruption::own(&name));
+            Intent::Damage { of, damage: own.unwrap_or_else(|| draw_corruption(spec.variant, rng)) }
         }
+    }
+}
+
+impl FaultSpec {
+    /// Draws one intent that takes effect in any cluster, for a fault that is injected at once and lasts until it is repaired.
+    pub fn intent(&self, rng: &mut Rng) -> Intent {
+        draw(self, true, Duration::from_secs(5), rng)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Draws a plan at random from a specification.
 
 use super::draw::{draw, trigger};
-use crate::{DurationRange, FaultSpec, FaultVariant, Intent, NemesisSpec, Plan, PlanStep, Selector};
-use history::{FaultKind, Rng, Time};
+use crate::{DurationRange, FaultSpec, FaultVariant, NemesisSpec, Plan, PlanStep, Selector};
+use history::{AwaitedEvent, FaultKind, Rng, Time};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -81,6 +81,26 @@ fn aimed_at_leaders(spec: &FaultSpec) -> FaultSpec {
     FaultSpec { of, ..spec.clone() }
 }
 
+/// What decides, apart from their kinds, whether faults may overlap.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Origin {
+    /// The user has defined it. It may restart nodes.
+    Own,
+    /// It waits for a message or a trigger, which a fault of the user may cause. So these two may overlap.
+    Triggered,
+    Other,
+}
+
+impl Origin {
+    fn of(spec: &FaultSpec) -> Origin {
+        match spec.when {
+            Some(AwaitedEvent::Received(_)) => Origin::Triggered,
+            _ if spec.own_name().is_some() => Origin::Own,
+            _ => Origin::Other,
+        }
+    }
+}
+
 struct Planner<'w> {
     specs: &'w NemesisSpec,
     interval: Duration,
@@ -89,8 +109,8 @@ struct Planner<'w> {
     bag: Vec<&'w FaultSpec>,
     /// How often the bag was refilled.
     rounds: u32,
-    /// When the last fault of each kind is repaired.
-    until: BTreeMap<FaultKind, Time>,
+    /// When the last fault of each kind and origin is repaired.
+    until: BTreeMap<(FaultKind, Origin), Time>,
     /// Whether the next fault begins together with the last one.
     is_joined: bool,
 }
@@ -115,7 +135,12 @@ impl<'w> Planner<'w> {
         }
         let free_at = |spec: &FaultSpec| {
             // Not at the instant of the repair: two intents at one instant have no defined order.
-            let active = self.until.iter().filter(|(kind, _)| kind.conflicts_with(spec.kind));
+            let active = self.until.iter().filter(|((kind, origin), _)| {
+                let own = Origin::of(spec);
+                let is_cause = *kind != spec.kind
+                    && (own.min(*origin), own.max(*origin)) == (Origin::Own, Origin::Triggered);
+                kind.conflicts_with(spec.kind) && !is_cause
+            });
             active.map(|(_, until)| Time(until.0 + 1)).max().map_or(now, |free| now.max(free))
         };
         let index = (0..self.bag.len()).min_by_key(|index| free_at(self.bag[*index]))?;
@@ -138,12 +163,18 @@ impl<'w> Planner<'w> {
         let intent = draw(spec, first, lasting, &mut self.rng);
         let lasting = lasting.max(intent.span());
         let end = start + lasting;
-        self.until.insert(spec.kind, end);
+        self.until.insert((spec.kind, Origin::of(spec)), end);
         steps.push(PlanStep { at: start, when: spec.when, intent });
         steps.extend(trigger(spec).map(|intent| PlanStep::at(start, intent)));
-        steps.push(PlanStep::at(end, Intent::Repair(spec.kind)));
+        steps.push(PlanStep::at(end, spec.repair()));
         // Two intents at one instant would have no defined order.
-        if self.is_joined { Duration::from_nanos(1) } else { self.draw_duration(quick, self.specs.between) }
+        let is_cause_next =
+            Origin::of(spec) == Origin::Triggered && self.bag.iter().any(|it| Origin::of(it) == Origin::Own);
+        if self.is_joined || is_cause_next {
+            Duration::from_nanos(1)
+        } else {
+            self.draw_duration(quick, self.specs.between)
+        }
     }
 
     /// Draws a duration from the given span; or else half an interval to one and a half, or, if `quick`, a twentieth
@@ -162,7 +193,7 @@ impl<'w> Planner<'w> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{AwaitedEvent, FaultKind};
+    use crate::Intent;
     use std::collections::BTreeSet;
 
     const SECOND: Duration = Duration::from_secs(1);

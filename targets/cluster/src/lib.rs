@@ -19,5 +19,5 @@ pub use redirect::Redirect;
 pub use roles::Roles;
 pub use system::{
     Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, NodeCommand, NodeConfig,
-    NodeStatus, OWN_HOSTS_FILE, Ports, System,
+    NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports, System,
 };

@@ -38,6 +38,7 @@ impl Roles {
         match self.iter().find(|(_, nodes)| nodes.contains(&node)) {
             Some((role, [_])) => role.to_owned(),
             Some((role, nodes)) => format!("{role}{}", node.0 - nodes[0].0 + 1),
+            None if node == NodeId::CLIENTS => node.to_string(),
             None => format!("n{}", node.0),
         }
     }
@@ -47,7 +48,7 @@ impl Roles {
         self.iter().flat_map(|(_, nodes)| nodes).map(|node| self.name(*node)).collect()
     }
 
-    /// Returns the role that the name of a node begins with. No role ends with a digit.
+    /// Returns the role that the name of a node begins with. Only services of a Compose file can end with a digit.
     pub fn in_name(name: &str) -> &str {
         name.trim_end_matches(|c: char| c.is_ascii_digit())
     }
@@ -57,6 +58,13 @@ impl Roles {
         let is_named = |name: &str| history::typed::name(name) == history::typed::name(word);
         let of_role = self.iter().find(|(role, _)| is_named(role)).map(|(_, nodes)| nodes.to_vec());
         let mut all = self.iter().flat_map(|(_, nodes)| nodes);
-        of_role.or_else(|| all.find(|node| is_named(&self.name(**node))).map(|node| vec![*node]))
+        of_role.or_else(|| all.find(|node| is_named(&self.name(**node))).map(|node| vec![*node])).or_else(
+            || {
+                // Services such as db1 and db2.
+                let alike = self.iter().filter(|(role, _)| is_named(Roles::in_name(role)));
+                Some(alike.flat_map(|(_, nodes)| nodes.to_vec()).collect())
+                    .filter(|nodes: &Vec<_>| !nodes.is_empty())
+            },
+        )
     }
 }

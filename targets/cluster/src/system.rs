@@ -1,7 +1,9 @@
 //! A system under test: how to run one of its nodes, and how to communicate with it.
 
 use crate::MembershipInterface;
-use history::{Call, CallId, CallKind, Membership, MembershipChange, NodeId, Outcome, ProcessId};
+use history::{
+    Call, CallId, CallKind, Membership, MembershipChange, MessageKind, NodeId, Outcome, ProcessId,
+};
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -132,9 +134,52 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Err(NO_MEMBERSHIP_CHANGES.to_owned())))
     }
 
+    /// Returns how the nodes are restarted by the user's fault with this name; `None` if they are not.
+    fn own_restart(&self, _name: &str) -> Option<OwnRestart> {
+        None
+    }
+
+    /// Takes one step of the user's fault with this name on a node. Returns what shows its effect; an empty text if the fault has
+    /// no such step.
+    ///
+    /// # Errors
+    /// If the step has failed: why.
+    fn own_step(&self, name: &str, _: OwnStep, _: NodeId) -> BoxFuture<Result<String, String>> {
+        Box::pin(std::future::ready(Err(format!("there is no fault {name}"))))
+    }
+
+    /// Returns the triggers of the user that this line of a node's log sets off.
+    fn triggers_in(&self, _line: &str) -> Vec<MessageKind> {
+        Vec::new()
+    }
+
     /// Reads the status of the node with this control address. No fault affects this connection. `None` if the node does not
     /// respond.
     fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>>;
+}
+
+/// How a fault of the user restarts nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OwnRestart {
+    /// Its nodes are stopped gracefully and started, one after the other.
+    Rolling,
+    /// All nodes with the role of one of its nodes are killed, and then started. These are the nodes of each role.
+    Roles(Vec<Vec<NodeId>>),
+}
+
+/// A step of a fault of the user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OwnStep {
+    /// Runs the command that injects it.
+    Inject,
+    /// Changes how a stopped node is started from now on.
+    Reconfigure,
+    /// Runs the command that shows its effect.
+    Observe,
+    /// Runs the command that repairs it.
+    Repair,
 }
 
 /// Why the members of most systems are fixed.

@@ -15,6 +15,7 @@
 //! Requires Linux 5.12 with nf_tables for bridges.
 
 mod bridge_filter;
+mod client_filter;
 pub(crate) mod impaired;
 mod input_filter;
 mod input_filter_check;
@@ -30,6 +31,7 @@ mod user;
 mod virtual_network;
 
 pub use bridge_filter::{BridgeFilter, PortPair, PortPairSet};
+pub use client_filter::ClientFilter;
 pub use impaired::impaired_link::{Frame, ImpairedLink};
 pub use impaired::impairment::{FrameCounts, Impairment};
 pub use impaired::switch::MachinePair;

@@ -30,7 +30,8 @@ pub fn check_support() -> Result<(), String> {
     if !user::is_privileged() {
         return Err(format!("this process may not create namespaces; {}", user::advice()));
     }
-    try_faults(build()?)
+    // One datagram that a stalled machine has lost must not send a run to another target.
+    try_faults(build()?).or_else(|_| try_faults(build()?))
 }
 
 /// Returns an error message for a request that the kernel refused although this process has all capabilities in its user

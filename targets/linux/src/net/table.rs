@@ -22,6 +22,8 @@ pub(super) enum Hook {
     Input = 1,
     /// Packets that are forwarded.
     Forward = 2,
+    /// Packets that this machine sends.
+    Output = 3,
 }
 
 /// A chain of rules in an nftables table. Packets that one chain accepts go on to the next.
