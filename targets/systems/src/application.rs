@@ -4,12 +4,14 @@
 //! `[[check]]` likewise; here they count only as far as drivers and virtual machines must know them.
 
 use crate::definition::{Definition, Process, SHIPPED_DEFINITIONS};
+use crate::own_faults::OwnFaults;
 use crate::typed;
 use cluster::Roles;
 use history::NodeId;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Deserializer};
 
@@ -37,6 +39,10 @@ pub struct Application {
     pub init: Vec<String>,
     /// The operations of all workloads of the definition, each with the names of its arguments.
     pub operations: BTreeMap<String, BTreeSet<String>>,
+    /// The faults and triggers of the definition.
+    pub own: OwnFaults,
+    /// The Compose file whose services are the roles, if they have no processes.
+    pub compose: Option<PathBuf>,
     /// The roles to which clients connect.
     client_roles: Vec<String>,
     /// The roles on which the probe `leader` runs.
@@ -66,6 +72,7 @@ pub enum Balance {
 #[serde(default)]
 struct Keys {
     nodes: Option<IgnoredAny>,
+    compose: Option<PathBuf>,
     roles: BTreeMap<String, Spanned<typed::Whole<u16>>>,
     process: Vec<ProcessKeys>,
     cluster: ClusterKeys,
@@ -95,6 +102,8 @@ struct ClusterKeys {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ClientKeys {
+    /// A name, or with `compose` a number.
+    port: Option<toml::Value>,
     role: Option<String>,
     #[serde(deserialize_with = "typed::variant")]
     balance: Balance,
@@ -121,15 +130,24 @@ pub(crate) fn parse(text: &str) -> Result<Definition, String> {
     remove_keys(table.get_mut())?;
     let mut definition = Definition::deserialize(Deserializer::from(table)).map_err(|mut error| {
         error.set_input(Some(text));
-        error.to_string()
+        // The keys that are read beside the definition.
+        error.to_string().replace(
+            "`guarantees`\n",
+            "`guarantees`, `roles`, `compose`, `workloads`, `check`, `fault`, `triggers`\n",
+        )
     })?;
-    let mut own = std::mem::take(&mut definition.processes).into_iter();
+    if keys.compose.is_some() {
+        definition.processes = keys.services(&definition)?;
+    }
+    let mut place = 0;
     for process in &keys.process {
         let Some(part) = process.part()? else {
-            definition.processes.extend(own.next());
+            place += 1;
             continue;
         };
-        definition.processes.extend(part.processes);
+        let count = part.processes.len();
+        definition.processes.splice(place..place, part.processes);
+        place += count;
         definition.settings = part.settings.into_iter().chain(definition.settings).collect();
         definition.cluster.start_seconds = definition.cluster.start_seconds.max(part.cluster.start_seconds);
     }
@@ -149,7 +167,12 @@ pub(crate) fn parse(text: &str) -> Result<Definition, String> {
 fn remove_keys(root: &mut DeTable<'_>) -> Result<(), String> {
     let remove =
         |table: &mut DeTable<'_>, keys: &[&str]| keys.iter().for_each(|key| drop(table.remove(*key)));
-    remove(root, &["roles", "workloads", "check"]);
+    remove(root, &["roles", "workloads", "check", "fault", "triggers"]);
+    let has_services = root.remove("compose").is_some();
+    if has_services {
+        let none = DeValue::Array(toml::de::DeArray::new());
+        root.entry(Spanned::new(0..0, "process".into())).or_insert_with(|| Spanned::new(0..0, none));
+    }
     for name in ["client", "guarantees"] {
         root.entry(Spanned::new(0..0, name.into()))
             .or_insert_with(|| Spanned::new(0..0, DeValue::Table(DeTable::new())));
@@ -157,6 +180,9 @@ fn remove_keys(root: &mut DeTable<'_>) -> Result<(), String> {
     for (name, value) in root.iter_mut() {
         match (&**name.get_ref(), value.get_mut()) {
             ("cluster", DeValue::Table(section)) => remove(section, &["init", "leader_role"]),
+            ("client", DeValue::Table(section)) if has_services => {
+                remove(section, &["role", "balance", "port"])
+            }
             ("client", DeValue::Table(section)) => remove(section, &["role", "balance"]),
             ("process", DeValue::Array(processes)) => {
                 for mut process in std::mem::replace(processes, toml::de::DeArray::new()) {
@@ -179,12 +205,45 @@ fn remove_keys(root: &mut DeTable<'_>) -> Result<(), String> {
     Ok(())
 }
 
+impl Keys {
+    /// Returns a process for each service of a Compose file. It is never started, and only has the port for clients.
+    fn services(&self, definition: &Definition) -> Result<Vec<Process>, String> {
+        if self.roles.is_empty() || !self.process.is_empty() || definition.image.is_some() {
+            let how = "`tribunal init --compose FILE` writes such a definition";
+            return Err(format!(
+                "`compose` needs [roles] with its services, and excludes [[process]] and `image`; {how}"
+            ));
+        }
+        let endpoint = |client: &ClientKeys| {
+            let port = client.port.as_ref()?;
+            let port = port.as_str().map_or_else(|| port.to_string(), str::to_owned).parse::<u16>().ok()?;
+            Some((client.role.clone()?, port))
+        };
+        let missing = "with `compose`, [client] needs `role`, a service, and `port`, the number of its port in the container";
+        let endpoint = self.client.as_ref().map(|client| endpoint(client).ok_or(missing)).transpose()?;
+        let process = |role: &String| {
+            let port =
+                endpoint.iter().filter(|(served, _)| served == role).map(|(_, port)| ("client", *port));
+            let fields =
+                serde_json::json!({"name": role, "start": ["compose"], "ports": BTreeMap::from_iter(port)});
+            Process::deserialize(fields).map_err(|error| error.to_string())
+        };
+        self.roles.keys().map(process).collect()
+    }
+}
+
 impl ProcessKeys {
     fn part(&self) -> Result<Option<Definition>, String> {
         let Some(name) = &self.shipped else { return Ok(None) };
         let known: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
         let found = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| shipped == name);
-        parse(found.ok_or_else(|| format!("use = {name:?}: use one of {}", known.join(", ")))?.1).map(Some)
+        let text = found.ok_or_else(|| format!("use = {name:?}: use one of {}", known.join(", ")))?.1;
+        match toml::from_str::<Keys>(text).is_ok_and(|keys| keys.roles.is_empty()) {
+            true => parse(text).map(Some),
+            false => {
+                Err(format!("use = {name:?}: it has roles of its own; copy them from `tribunal show {name}`"))
+            }
+        }
     }
 
     fn runs_in(&self, role: Option<&str>) -> bool {
@@ -196,8 +255,12 @@ impl Application {
     /// Reads the keys from the text of a definition. Its settings may change the numbers of nodes.
     pub(crate) fn of(definition: &Definition) -> Result<Application, String> {
         let keys: Keys = toml::from_str(&definition.source).map_err(|error| error.to_string())?;
+        let service = |role: &String| ProcessKeys { role: Some(role.clone()), ..ProcessKeys::default() };
         let mut application = Application {
-            roles: roles(keys.roles, definition)?,
+            placements: keys.roles.keys().filter(|_| keys.compose.is_some()).map(service).collect(),
+            roles: roles(keys.roles, keys.compose.is_some(), definition)?,
+            own: toml::from_str(&definition.source).map_err(|error| error.to_string())?,
+            compose: keys.compose.map(|file| definition.home.clone().unwrap_or_default().join(file)),
             has_client: keys.client.is_some(),
             init: keys.cluster.init,
             checks: keys.check,
@@ -299,15 +362,21 @@ impl Application {
         self.checks.iter().any(|check| check.assertions)
     }
 
-    /// Returns `init`, and the commands of checks.
+    /// Returns `init`, and the commands of checks and faults.
     pub(crate) fn commands(&self) -> impl Iterator<Item = Vec<String>> {
-        self.checks.iter().flat_map(|check| [&check.command, &check.suite]).chain([&self.init]).cloned()
+        self.checks
+            .iter()
+            .flat_map(|check| [&check.command, &check.suite])
+            .chain([&self.init])
+            .chain(self.own.commands())
+            .cloned()
     }
 }
 
 /// Returns the roles in the order of the file.
 fn roles(
     written: BTreeMap<String, Spanned<typed::Whole<u16>>>,
+    are_services: bool,
     definition: &Definition,
 ) -> Result<Roles, String> {
     let mut written: Vec<_> = written.into_iter().collect();
@@ -316,8 +385,7 @@ fn roles(
     for (role, count) in written {
         let is_host_name = role.starts_with(|c: char| c.is_ascii_lowercase())
             && role.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_".contains(c));
-        if !is_host_name
-            || Roles::in_name(&role) != role
+        if !(are_services || is_host_name && Roles::in_name(&role) == role)
             || RESERVED.contains(&history::typed::name(&role).as_str())
         {
             return Err(format!(

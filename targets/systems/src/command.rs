@@ -108,13 +108,18 @@ impl Finished {
             return Ok(self.output);
         }
         let text = if self.errors.trim().is_empty() { &self.output } else { &self.errors };
-        let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-        Err(format!(
-            "{}: {}",
-            self.status,
-            crate::drivers::excerpt(&lines[lines.len().saturating_sub(2)..].join(" "))
-        ))
+        Err(format!("{}: {}", self.status, cause(text)))
     }
+}
+
+/// Returns why a program has failed, from its error output: the last two lines, unless a stack trace follows the error.
+pub fn cause(text: &str) -> String {
+    let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let (earlier, last) = lines.split_at(lines.len().saturating_sub(2));
+    let is_error = |line: &&&str| ["Error:", "Exception:", "panic:"].iter().any(|word| line.contains(word));
+    let error =
+        earlier.iter().rev().take(50).find(is_error).filter(|_| !last.iter().any(|line| is_error(&line)));
+    crate::drivers::excerpt(&error.map_or_else(|| last.join(" "), |line| (*line).to_owned()))
 }
 
 /// Returns the whole content of a file.
@@ -123,4 +128,13 @@ fn read(mut file: File) -> io::Result<String> {
     file.rewind()?;
     file.read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_cause_is_the_error_and_not_the_stack_trace_after_it() {
+        assert_eq!(super::cause("x\nError: no module\n  at a.js\n}\n\nNode.js v20\n"), "Error: no module");
+        assert_eq!(super::cause("KeyError: 1\nThen:\n  f()\nValueError: 2\n"), "f() ValueError: 2");
+    }
 }

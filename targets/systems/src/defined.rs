@@ -4,16 +4,18 @@ use crate::application::Application;
 use crate::command;
 use crate::definition::Definition;
 use crate::drivers::{ClientEndpoint, Driver, RunFacts, driver_of};
+use crate::own_faults::OwnFault;
 use crate::supervisor::{
-    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, SupervisorStatus,
+    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
 };
 use crate::variables::{NodeVariables, Variables};
 use cluster::{
     Addresses, BoxFuture, ClockTimes, Connecting, Framing, HarnessError, MembershipInterface, NodeCommand,
-    NodeConfig, NodeStatus, System,
+    NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
 };
-use history::{CallKind, Membership, MembershipChange, NodeId, ProcessId};
+use history::{CallKind, Membership, MembershipChange, MessageKind, NodeId, ProcessId};
 use protocols::rpc::NodeAddresses;
+use regex::bytes::Regex;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -40,6 +42,16 @@ pub struct DefinedSystem {
     /// Whether the nodes were started by the user, without a process of this program beside them.
     external: bool,
     nodes: Mutex<BTreeMap<NodeId, StartedNode>>,
+    triggers: Vec<(MessageKind, Regex)>,
+    changes: Mutex<BTreeMap<NodeId, Changes>>,
+}
+
+/// How faults of the user have changed the start of a node.
+#[derive(Clone, Default)]
+struct Changes {
+    settings: BTreeMap<String, serde_json::Value>,
+    /// The command that takes the place of `setup`; empty if the node was never restored.
+    restore: Vec<String>,
 }
 
 /// What clients need to connect to a node that was started.
@@ -69,8 +81,10 @@ impl DefinedSystem {
         run: &RunFacts,
     ) -> Result<DefinedSystem, HarnessError> {
         let driver = driver_of(&definition, &program, run);
-        let driver = driver.map_err(|why| HarnessError::new(format!("test {}", definition.name), why))?;
+        let refused = |why| HarnessError::new(format!("test {}", definition.name), why);
         let application = definition.application();
+        let (driver, triggers) =
+            (driver.map_err(refused)?, application.own.patterns(&definition).map_err(refused)?);
         Ok(DefinedSystem {
             definition,
             application,
@@ -78,6 +92,8 @@ impl DefinedSystem {
             driver,
             external: false,
             nodes: Mutex::default(),
+            triggers,
+            changes: Mutex::default(),
         })
     }
 
@@ -93,15 +109,39 @@ impl DefinedSystem {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let port = &self.definition.client.port;
         let mut variables = nodes.values().map(|node| &node.variables);
-        let node = variables.find(|variables| variables.address(port) == Some(address)).cloned();
-        let (ready, leader) = (Probe::port(port), self.definition.cluster.leader.clone());
+        // The engine shows whether a service is ready, and not all of them have the port.
+        let is_service = self.application.compose.is_some();
+        let is_it = |node: &&Arc<Variables>| {
+            node.address(port) == Some(address) || is_service && node.node.ip == address.ip()
+        };
+        let node = variables.find(is_it).cloned();
+        let may_lead = node.as_ref().is_some_and(|it| self.application.may_lead(NodeId(it.node.id)));
+        let (ready, leader) =
+            (Probe::port(port), self.definition.cluster.leader.clone().filter(|_| may_lead));
         let check = move || {
-            let variables = node?;
-            ready.check(&variables).ok()?;
+            let variables = node.filter(|variables| is_service || ready.check(variables).is_ok())?;
             let primary = leader.is_some_and(|leader| leader.check(&variables).is_ok());
             Some(NodeStatus { primary, term: 0, clock: None, members: None })
         };
         Box::pin(async move { spawn_blocking(check).await.ok().flatten() })
+    }
+
+    /// Makes a node start as a fault says from now on.
+    fn reconfigure(&self, node: NodeId, fault: &OwnFault) -> String {
+        let mut changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        let Changes { settings, restore } = changes.entry(node).or_default();
+        let changed = fault.restart_with.clone().unwrap_or_default();
+        let names: Vec<&str> = changed.keys().map(String::as_str).collect();
+        let mut shown =
+            if names.is_empty() { String::new() } else { format!("changed {}", names.join(", ")) };
+        settings.extend(changed);
+        if !fault.restore.is_empty() {
+            let before = settings.get(RESTORES).and_then(serde_json::Value::as_u64).unwrap_or(0);
+            settings.insert(RESTORES.to_owned(), (before + 1).into());
+            restore.clone_from(&fault.restore);
+            "its data is replaced by `restore`".clone_into(&mut shown);
+        }
+        shown
     }
 
     fn endpoint(&self, node: NodeId, address: SocketAddr) -> Option<ClientEndpoint> {
@@ -165,7 +205,13 @@ impl System for DefinedSystem {
         for process in processes.iter_mut().filter(|_| self.application.has_assertions()) {
             process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
         }
-        let variables = Variables::new(&self.definition, config);
+        let mut variables = Variables::new(&self.definition, config);
+        let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).get(&config.node).cloned();
+        let Changes { settings, restore } = changes.unwrap_or_default();
+        variables.settings.extend(settings);
+        if let Some(first) = processes.first_mut().filter(|_| !restore.is_empty()) {
+            first.setup = restore;
+        }
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let started =
             StartedNode { variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
@@ -279,6 +325,45 @@ impl System for DefinedSystem {
 
     fn read_members(&self, address: SocketAddr) -> BoxFuture<Result<Membership, String>> {
         Box::pin(administer(address, None))
+    }
+
+    fn own_restart(&self, name: &str) -> Option<OwnRestart> {
+        let (fault, roles) = (self.application.own.find(name)?, &self.application.roles);
+        if fault.restore.is_empty() {
+            return fault.restart_with.as_ref().map(|_| OwnRestart::Rolling);
+        }
+        let started = || self.nodes.lock().unwrap_or_else(PoisonError::into_inner).keys().copied().collect();
+        let roles = if roles.is_empty() {
+            vec![started()]
+        } else {
+            roles.iter().map(|(_, nodes)| nodes.to_vec()).collect()
+        };
+        Some(OwnRestart::Roles(roles))
+    }
+
+    fn own_step(&self, name: &str, step: OwnStep, node: NodeId) -> BoxFuture<Result<String, String>> {
+        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+        let variables = nodes.get(&node).map(|node| Arc::clone(&node.variables));
+        let (Some(fault), Some(variables)) = (self.application.own.find(name).cloned(), variables) else {
+            return Box::pin(ready(Err(format!("there is no fault {name}, or the node was never started"))));
+        };
+        if step == OwnStep::Reconfigure {
+            return Box::pin(ready(Ok(self.reconfigure(node, &fault))));
+        }
+        let limit = self.start_timeout();
+        Box::pin(async move {
+            spawn_blocking(move || fault.run(step, &variables, limit))
+                .await
+                .map_err(|error| error.to_string())?
+        })
+    }
+
+    fn triggers_in(&self, line: &str) -> Vec<MessageKind> {
+        self.triggers
+            .iter()
+            .filter(|(_, pattern)| pattern.is_match(line.as_bytes()))
+            .map(|(name, _)| *name)
+            .collect()
     }
 
     fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {

@@ -12,14 +12,32 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+/// Returns the entry of a definition whose last setting is the Python program beside it. So it needs no file, also when it is copied.
+macro_rules! with_program {
+    ($name:literal) => {{
+        let text = concat!(
+            include_str!(concat!("definitions/", $name, ".toml")),
+            "program = '''\n",
+            include_str!(concat!("definitions/", $name, ".py")),
+            "'''\n"
+        );
+        ($name, text)
+    }};
+}
+
 /// The definitions of systems that are part of the program: the name and the TOML text of each.
 pub const SHIPPED_DEFINITIONS: &[(&str, &str)] = &[
     ("consul", include_str!("definitions/consul.toml")),
     ("etcd", include_str!("definitions/etcd.toml")),
+    with_program!("etcd-admin"),
     ("galera", include_str!("definitions/galera.toml")),
+    with_program!("mongodb"),
     ("nats", include_str!("definitions/nats.toml")),
     ("postgres", include_str!("definitions/postgres.toml")),
+    with_program!("rabbitmq"),
     ("redis", include_str!("definitions/redis.toml")),
+    ("seaweedfs", include_str!("definitions/seaweedfs.toml")),
+    with_program!("spark"),
     ("zookeeper", include_str!("definitions/zookeeper.toml")),
 ];
 
@@ -226,7 +244,7 @@ impl Definition {
         let text = history::formats::decode_text(&bytes).map_err(failed)?;
         let home = path.canonicalize().map_err(|error| failed(error.to_string()))?;
         let home = home.parent().map(Path::to_owned);
-        Definition::parse(&text, home).map_err(failed)
+        Definition::parse(&text, home).map_err(|why| failed(with_line(why, &text)))
     }
 
     /// Parses the text of a definition. `home` is the directory of its file; `None` if it is part of the program.
@@ -319,7 +337,20 @@ impl Definition {
                 ));
             }
         }
+        application.own.check(self)?;
         self.check_texts(application)
+    }
+}
+
+/// Adds the line to an error that lacks it, if only one line of the file has the first text that the error quotes.
+fn with_line(why: String, text: &str) -> String {
+    let quoted =
+        why.split('"').nth(1).and_then(|it| it.split(['…', '\\']).next()).filter(|it| !it.is_empty());
+    let has_it =
+        |line: &str| quoted.is_some_and(|it| line.contains(it)) && !line.trim_start().starts_with('#');
+    match text.lines().zip(1..).filter(|(line, _)| has_it(line)).collect::<Vec<_>>()[..] {
+        [(_, number)] if !why.contains("line ") => format!("line {number}: {why}"),
+        _ => why,
     }
 }
 

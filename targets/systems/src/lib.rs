@@ -11,6 +11,7 @@ mod definition;
 pub mod drivers;
 mod frames;
 mod json_lines;
+mod own_faults;
 mod reference;
 pub mod supervisor;
 mod typed;
@@ -20,6 +21,7 @@ pub use application::{Application, Balance, NODES_OF};
 pub use defined::DefinedSystem;
 pub use definition::{Definition, SHIPPED_DEFINITIONS};
 pub use json_lines::operation_as_json;
+pub use own_faults::OwnFaults;
 pub use reference::ReferenceSystem;
 pub use variables::{NodeVariables, Variables};
 
@@ -94,6 +96,7 @@ impl SystemSpec {
                 return Err(refused(setting, why));
             }
             let value = serde_json::to_value(value).map_err(|error| refused(setting, error.to_string()))?;
+            let value = definition.for_condition(key, value).map_err(|why| refused(setting, why))?;
             definition.settings.insert(key.to_owned(), value);
             if key.starts_with(NODES_OF) {
                 definition = definition.checked().map_err(|why| refused(setting, why))?;

@@ -11,8 +11,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// The names of all variables, for error messages.
-const NAMES: &str = "id, name, ip, port.NAME, data, dir, home, n, nodes, peers, first, joins, role, roles.NAME, settings.NAME; in \
+const NAMES: &str = "id, name, ip, port.NAME, data, dir, home, n, nodes, peers, first, joins, role, roles.NAME[0], settings.NAME; in \
                      the commands of [members] also node";
+
+/// Surrounds the words that the function `args` returns. No argument can contain it.
+const SEPARATOR: char = '\0';
 
 /// The variables that describe one node in the templates of a definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +67,9 @@ struct Context<'a> {
     /// The file with the operations, for checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<&'a Path>,
+    /// The file with the faults, which is beside it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    faults: Option<PathBuf>,
     peers: Vec<&'a NodeVariables>,
     first: Option<&'a NodeVariables>,
     joins: u32,
@@ -95,6 +101,9 @@ impl NodeVariables {
 }
 
 impl Variables {
+    /// The name of the file of the variable `faults`, beside that of `history`.
+    pub const FAULTS_FILE: &str = "faults.jsonl";
+
     /// Returns the values of the variables in `definition` for the node with this configuration.
     pub fn new(definition: &Definition, config: &NodeConfig) -> Variables {
         let mut nodes = NodeVariables::of_all(definition, config);
@@ -168,7 +177,28 @@ impl Variables {
     /// # Errors
     /// If a text is not a valid template, or has an unknown variable.
     pub fn render_check(&self, texts: &[String], history: Option<&Path>) -> Result<Vec<String>, String> {
-        texts.iter().map(|text| self.render_with(text, None, history)).collect()
+        self.render_command(texts, None, history)
+    }
+
+    /// Returns the words of a command. Each text is one word, unless it calls `args`.
+    pub(crate) fn render_command(
+        &self,
+        texts: &[String],
+        subject: Option<&NodeVariables>,
+        history: Option<&Path>,
+    ) -> Result<Vec<String>, String> {
+        let mut words = Vec::new();
+        for text in texts {
+            let rendered = self.render_with(text, subject, history)?;
+            match rendered.strip_prefix(SEPARATOR) {
+                Some(list) => words.extend(list.split_terminator(SEPARATOR).map(str::to_owned)),
+                None if rendered.contains(SEPARATOR) => {
+                    return Err(format!("{:?}: args(…) must stand alone", shortened(text)));
+                }
+                None => words.push(rendered),
+            }
+        }
+        Ok(words)
     }
 
     fn render_with(
@@ -184,6 +214,9 @@ impl Variables {
         environment.set_keep_trailing_newline(true);
         environment.set_trim_blocks(true);
         environment.set_lstrip_blocks(true);
+        environment.add_function("args", |words: Vec<minijinja::Value>| {
+            words.iter().fold(SEPARATOR.to_string(), |list, word| format!("{list}{word}{SEPARATOR}"))
+        });
         let context = Context {
             node: &self.node,
             data: &self.data,
@@ -194,6 +227,7 @@ impl Variables {
             role,
             roles: &roles,
             history,
+            faults: history.map(|file| file.with_file_name(Variables::FAULTS_FILE)),
             peers: nodes.iter().copied().filter(|node| node.id != self.node.id).collect(),
             first: nodes.first().copied(),
             joins: self.joins,
@@ -202,7 +236,20 @@ impl Variables {
         };
         environment.render_str(text, context).map_err(|error| {
             let line = error.line().filter(|_| text.contains('\n')).map(|line| format!("line {line}: "));
-            format!("{:?}: {}{error}; variables are {NAMES}", shortened(text), line.unwrap_or_default())
+            let why = error
+                .detail()
+                .map_or_else(|| error.kind().to_string(), |detail| format!("{}: {detail}", error.kind()));
+            let settings = Vec::from_iter(self.settings.keys().map(String::as_str)).join(", ");
+            let settings = if text.contains("settings.") {
+                format!("; settings are: {settings}")
+            } else {
+                String::new()
+            };
+            format!(
+                "{:?}: {}{why}; variables are {NAMES}{settings}",
+                shortened(text),
+                line.unwrap_or_default()
+            )
         })
     }
 
@@ -211,7 +258,7 @@ impl Variables {
     /// # Errors
     /// If a text is not a valid template, or has an unknown variable.
     pub fn render_all(&self, texts: &[String]) -> Result<Vec<String>, String> {
-        texts.iter().map(|text| self.render(text)).collect()
+        self.render_command(texts, None, None)
     }
 
     /// Returns the node's address with the port of this name; `None` if there is no such port.
@@ -233,6 +280,28 @@ fn shortened(text: &str) -> String {
 }
 
 impl Definition {
+    /// Returns the new value of a setting. If it is a boolean that a condition tests, it must stay one: every word would be true.
+    pub(crate) fn for_condition(
+        &self,
+        key: &str,
+        value: serde_json::Value,
+    ) -> Result<serde_json::Value, String> {
+        let is_tested = ["if", "not", "and", "or"]
+            .iter()
+            .any(|word| self.source.contains(&format!("{word} settings.{key}")));
+        match value
+            .as_str()
+            .filter(|_| is_tested && self.settings.get(key).is_some_and(|old| old.is_boolean()))
+        {
+            Some(word) => word
+                .to_ascii_lowercase()
+                .parse::<bool>()
+                .map(Into::into)
+                .map_err(|_| "use true or false".to_owned()),
+            None => Ok(value),
+        }
+    }
+
     /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before anything
     /// is started.
     pub(crate) fn check_texts(&self, application: &Application) -> Result<(), String> {
@@ -272,7 +341,7 @@ impl Variables {
         }
         let commands = [setup, start, restart].into_iter().flatten().chain(unit);
         let mut texts = commands.chain(env.values()).chain(files.values()).chain(user);
-        texts.try_for_each(|text| self.render(text).map(drop))?;
+        texts.try_for_each(|text| self.render_all(std::slice::from_ref(text)).map(drop))?;
         ready.as_ref().map_or(Ok(()), |probe| probe.validate(self).map_err(|why| format!("ready: {why}")))
     }
 }
@@ -303,6 +372,22 @@ mod tests {
             parent: 0x1_0203,
         };
         Variables::new(&definition, &config)
+    }
+
+    #[test]
+    fn args_gives_a_command_any_number_of_words() {
+        let words = |texts: &[&str]| {
+            variables("10.0.0.2").render_all(&Vec::from_iter(texts.iter().map(|it| it.to_string())))
+        };
+        let texts = [
+            "kv",
+            "{{ args([]) }}",
+            "",
+            "{{ args(['a b', '', id]) }}",
+            "{{ args(peers | map(attribute='name')) }}",
+        ];
+        assert_eq!(words(&texts).unwrap(), ["kv", "", "a b", "", "2", "n1", "n3"]);
+        assert!(words(&["--peers={{ args([1]) }}"]).unwrap_err().contains("must stand alone"));
     }
 
     #[test]

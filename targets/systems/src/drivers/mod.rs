@@ -17,6 +17,7 @@ mod program;
 mod redis;
 mod sql;
 mod tls;
+mod value_size;
 mod zookeeper;
 
 use crate::definition::{ClientDefinition, Definition};

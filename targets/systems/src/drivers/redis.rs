@@ -3,6 +3,7 @@
 //! Every call is one `MULTI … EXEC` that begins with `ROLE`: so a replica, which may lag behind, never answers for the
 //! master.
 
+use super::value_size::{self, ValueSize};
 use super::{
     ClientEndpoint, Driver, MAX_RESPONSE, connection_failure, excerpt, is_open, refused_login, try_login,
 };
@@ -36,6 +37,8 @@ pub struct Redis {
     /// The password of the user; `None` if the server does not require one.
     #[serde(deserialize_with = "typed::optional_text")]
     pub password: Option<String>,
+    /// The size of the text that stands for a value.
+    value_bytes: ValueSize,
 }
 
 impl Driver for Redis {
@@ -91,7 +94,9 @@ impl Client for Connection {
     fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
         let call = call.clone();
         Box::pin(async move {
-            let Some(commands) = commands(&call) else { return Outcome::Fail(FailReason::Unserved) };
+            let Some(commands) = commands(&call, self.options.value_bytes) else {
+                return Outcome::Fail(FailReason::Unserved);
+            };
             let result = self.transaction(&commands).await;
             self.is_broken |= result.is_err();
             match result {
@@ -238,11 +243,11 @@ fn read<'a, S: AsyncBufRead + Unpin + Send>(
 }
 
 /// Returns the commands for a call; `None` if it is not supported.
-fn commands(call: &Call) -> Option<Vec<Command>> {
+fn commands(call: &Call, size: ValueSize) -> Option<Vec<Command>> {
     let register = |key: &Key| format!("register:{}", key.0);
     let (list, set) = (|key: &Key| format!("list:{}", key.0), |key: &Key| format!("set:{}", key.0));
     let (text, read_list) =
-        (|value: &Value| value.0.to_string(), |key: &Key| command(["LRANGE", &list(key), "0", "-1"]));
+        (|value: &Value| size.text(value.0), |key: &Key| command(["LRANGE", &list(key), "0", "-1"]));
     Some(match call {
         Call::Read { key } | Call::Count { key } => vec![command(["GET", &register(key)])],
         Call::Write { key, value } => vec![command(["SET", &register(key), &text(value)])],
@@ -328,7 +333,7 @@ fn value(resp: &Resp) -> Option<Option<Value>> {
     Some(match resp {
         Resp::Nil => None,
         Resp::Integer(number) => Some(Value(*number)),
-        Resp::Text(text) => Some(Value(text.parse().ok()?)),
+        Resp::Text(text) => Some(Value(value_size::value(text)?)),
         _ => return None,
     })
 }

@@ -8,6 +8,7 @@
 //!
 //! A client that connects again continues with the last state that it has seen, as ZooKeeper's own clients do.
 
+use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, connection_failure, is_open};
 use cluster::{Client, Connecting};
 use history::{Call, CallId, CallKind, FailReason, Key, Outcome, ProcessId, Reply, UnknownReason, Value};
@@ -52,6 +53,8 @@ mod error {
 pub struct ZooKeeper {
     /// Sends a sync before each read of a register, so that the server first catches up with the leader.
     pub sync: bool,
+    /// The size of the text that stands for a value.
+    value_bytes: ValueSize,
     /// The id of the last transaction (zxid) that each client has seen.
     #[serde(skip)]
     seen: Arc<Mutex<BTreeMap<ProcessId, i64>>>,
@@ -199,7 +202,7 @@ impl Connection {
                 Ok(Reply::Read(self.get(&path).await?.map(|(value, _)| value)))
             }
             Call::Write { key, value } => {
-                let (path, data) = (register(*key), value.to_string());
+                let (path, data) = (register(*key), self.options.value_bytes.text(value.0));
                 for _ in 0..ATTEMPTS {
                     match self.set(&path, &data, ANY).await {
                         Err(Failure::Refused(error::NO_NODE)) => {}
@@ -212,17 +215,19 @@ impl Connection {
                 }
                 Err(contradiction(&path))
             }
-            Call::Cas { key, expected: None, new } => {
-                self.create(&register(*key), &new.to_string()).await.map(|()| Reply::Done)
-            }
+            Call::Cas { key, expected: None, new } => self
+                .create(&register(*key), &self.options.value_bytes.text(new.0))
+                .await
+                .map(|()| Reply::Done),
             Call::Cas { key, expected: Some(expected), new } => {
                 let path = register(*key);
                 let found = self.get(&path).await;
                 // The value that is found may be stale. Then the version is, too.
                 match found.map_err(Failure::definite)? {
-                    Some((found, version)) if found == *expected => {
-                        self.set(&path, &new.to_string(), version).await.map(|_| Reply::Done)
-                    }
+                    Some((found, version)) if found == *expected => self
+                        .set(&path, &self.options.value_bytes.text(new.0), version)
+                        .await
+                        .map(|_| Reply::Done),
                     _ => Err(Failure::Refused(error::BAD_VERSION)),
                 }
             }
@@ -271,7 +276,8 @@ impl Connection {
             Err(failure) => Err(failure),
             Ok(mut fields) => {
                 let text = fields.text()?;
-                let value = text.parse().map_err(|_| invalid(&format!("{text:?} is not a number")))?;
+                let value =
+                    value_size::value(&text).ok_or_else(|| invalid(&format!("{text:?} is not a number")))?;
                 Ok(Some((Value(value), fields.version()?)))
             }
         }

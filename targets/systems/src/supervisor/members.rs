@@ -147,9 +147,8 @@ impl Administrator {
 
     /// Runs a command, which concerns the node `subject`, and returns its output.
     async fn run(&self, command: &[String], subject: Option<&NodeVariables>) -> Result<String, String> {
-        let words: Result<Vec<String>, String> =
-            command.iter().map(|text| self.variables.render_for(text, subject)).collect();
-        let (words, home) = (words?, self.variables.home.clone());
+        let (words, home) =
+            (self.variables.render_command(command, subject, None)?, self.variables.home.clone());
         let run = move || probe::run(&words, &home, COMMAND_TIMEOUT);
         spawn_blocking(run).await.map_err(|error| error.to_string())?
     }

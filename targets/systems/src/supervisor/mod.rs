@@ -25,6 +25,7 @@ use nix::unistd::Pid;
 use node::Lease;
 use protocols::rpc::NodeAddresses;
 use serde::{Deserialize, Serialize};
+use sha1::{Digest, Sha1};
 use signal_hook::consts::SIGTERM;
 use std::fs;
 use std::io::{self, Write};
@@ -44,6 +45,8 @@ use user::User;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node is probed: whether it is ready, and whether it is the leader.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a process without ports and probes must run to be ready. An earlier exit is a failed start, not an anomaly.
+const UNPROBED_START: Duration = Duration::from_secs(1);
 /// How long a signal to all processes of a node may take to reach this one after another one has exited because of it.
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The directory for temporary files, in the node's directory.
@@ -52,6 +55,8 @@ const TEMPORARY: &str = "tmp";
 pub(crate) const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// The directory with these files, in the node's directory.
 pub const ASSERTIONS_FOLDER: &str = "assertions";
+/// The setting that counts how often the data of the node was replaced by a backup.
+pub(crate) const RESTORES: &str = "nodes.restores";
 /// How often the reason is logged why a process is not ready.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -189,12 +194,14 @@ impl NodeSpec {
     }
 
     /// Removes what the node stored as a member, if it has joined the cluster again since: systems expect a new node to be
-    /// empty. So every process counts as never started.
+    /// empty. So every process counts as never started. The same applies before a backup is restored.
     fn forget_earlier_membership(&self) -> Result<(), String> {
-        let Variables { dir, data, joins, .. } = &self.variables;
+        let Variables { dir, data, joins, settings, .. } = &self.variables;
+        let joins =
+            settings.get(RESTORES).map_or(joins.to_string(), |restores| format!("{joins} {restores}"));
         let marker = dir.join("joins");
         let known = fs::read_to_string(&marker).unwrap_or_else(|_| "0".to_owned());
-        if known == joins.to_string() {
+        if known == joins {
             return Ok(());
         }
         let forgotten = || -> io::Result<()> {
@@ -211,7 +218,7 @@ impl NodeSpec {
                     fs::remove_file(started)?;
                 }
             }
-            fs::write(&marker, joins.to_string())
+            fs::write(&marker, &joins)
         };
         forgotten().map_err(|error| {
             format!("cannot remove the data of the node's earlier membership in {}: {error}", data.display())
@@ -231,8 +238,12 @@ impl NodeSpec {
         if let Some(unit) = unit.as_ref().filter(|_| first) {
             unit.check()?;
         }
-        // Some systems change their own configuration later.
-        for (name, text) in process.files.iter().filter(|_| first) {
+        // Some systems change their own configuration later, so only other settings are a reason to write it again.
+        let settings =
+            format!("{:x?}", Sha1::digest(serde_json::to_vec(&self.variables.settings).unwrap_or_default()));
+        let is_changed =
+            first || fs::read_to_string(&marker).is_ok_and(|known| !known.is_empty() && known != settings);
+        for (name, text) in process.files.iter().filter(|_| is_changed) {
             let path = dir.join(name);
             let text = self.variables.render(text)?;
             let written =
@@ -249,10 +260,14 @@ impl NodeSpec {
             let status = self.command(process, &process.setup)?.status();
             let status = status.map_err(|error| self.start_error(process, &process.setup[0], &error))?;
             if !status.success() {
-                return Err(format!("the command `setup` failed: {status}"));
+                return Err(format!(
+                    "the command `{}` failed: {status}",
+                    if self.variables.settings.contains_key(RESTORES) { "restore" } else { "setup" }
+                ));
             }
         }
-        fs::write(&marker, "").map_err(|error| format!("cannot write {}: {error}", marker.display()))?;
+        fs::write(&marker, settings)
+            .map_err(|error| format!("cannot write {}: {error}", marker.display()))?;
         if let Some(unit) = unit {
             return unit.start(first, dir);
         }
@@ -339,6 +354,12 @@ impl NodeSpec {
         let ports = process.ports.keys().map(|name| Probe::port(name));
         let probes: Vec<Probe> = process.ready.clone().map_or_else(|| ports.collect(), |ready| vec![ready]);
         let mut reported = Instant::now();
+        while probes.is_empty() && reported.elapsed() < UNPROBED_START {
+            if running.exited().is_some() || stop.load(Ordering::Relaxed) {
+                return Ok(false);
+            }
+            sleep(POLL_INTERVAL);
+        }
         for probe in probes {
             while let Err(why) = probe.check(&self.variables) {
                 if running.exited().is_some() || stop.load(Ordering::Relaxed) {

@@ -15,6 +15,7 @@ pub(crate) mod members;
 
 use super::http_connection::{HttpConnection, Request};
 use super::tls::Tls;
+use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, excerpt, refused_login, try_login};
 use crate::typed;
 use base64::Engine;
@@ -51,11 +52,20 @@ pub struct Etcd {
     /// How clients use TLS; `None` if they do not.
     #[serde(deserialize_with = "Tls::read")]
     tls: Option<Tls>,
+    /// The size of the text that stands for a value.
+    value_bytes: ValueSize,
 }
 
 impl Default for Etcd {
     fn default() -> Etcd {
-        Etcd { serializable_reads: false, fencing: true, user: "root".to_owned(), password: None, tls: None }
+        Etcd {
+            serializable_reads: false,
+            fencing: true,
+            user: "root".to_owned(),
+            password: None,
+            tls: None,
+            value_bytes: ValueSize::default(),
+        }
     }
 }
 
@@ -178,13 +188,13 @@ impl Connection {
                 Reply::Read(self.read(&register(*key)).await?.map(|entry| entry.number()).transpose()?)
             }
             Call::Write { key, value } => {
-                self.post("kv/put", &put(&register(*key), &value.0)).await?;
+                self.post("kv/put", &self.put_value(&register(*key), *value)).await?;
                 Reply::Done
             }
             Call::Cas { key, expected, new } => return self.compare_and_set(*key, *expected, *new).await,
             Call::Txn { mops } => Reply::Txn(self.transaction(mops).await?),
             Call::Add { key, value } => {
-                self.post("kv/put", &put(&element(*key, *value), &value.0)).await?;
+                self.post("kv/put", &self.put_value(&element(*key, *value), *value)).await?;
                 Reply::Done
             }
             Call::Remove { key, value } => {
@@ -204,7 +214,7 @@ impl Connection {
                 Reply::Count(self.read(&register(*key)).await?.as_ref().map_or(Ok(0), Entry::integer)?)
             }
             Call::Enqueue { key, value } => {
-                self.post("kv/put", &put(&element(*key, *value), &value.0)).await?;
+                self.post("kv/put", &self.put_value(&element(*key, *value), *value)).await?;
                 Reply::Done
             }
             Call::Dequeue { key } => Reply::Read(self.dequeue(*key).await?),
@@ -258,6 +268,10 @@ impl Connection {
         Err(if is_definite { Failure::Definite(FailReason::Other(why)) } else { Failure::Unknown(why) })
     }
 
+    fn put_value(&self, key: &str, value: Value) -> Json {
+        json!({"key": encode(key), "value": encode(&self.options.value_bytes.text(value.0))})
+    }
+
     fn range(&self, key: &str) -> Json {
         json!({"key": encode(key), "serializable": self.options.serializable_reads})
     }
@@ -291,11 +305,12 @@ impl Connection {
         let key = register(key);
         let compare = match expected {
             Some(value) => {
-                json!({"key": encode(&key), "target": "VALUE", "result": "EQUAL", "value": encode(&value.0.to_string())})
+                json!({"key": encode(&key), "target": "VALUE", "result": "EQUAL", "value": encode(&self.options.value_bytes.text(value.0))})
             }
             None => unchanged(&key, "0"),
         };
-        let response = self.execute_if(vec![compare], vec![json!({"requestPut": put(&key, &new.0)})]).await?;
+        let response =
+            self.execute_if(vec![compare], vec![json!({"requestPut": self.put_value(&key, new)})]).await?;
         if response.is_met {
             return Ok(Reply::Done);
         }
@@ -444,7 +459,7 @@ impl Entry {
     fn integer(&self) -> Result<i64> {
         let unexpected =
             || Failure::Unknown(format!("{} holds {:?}, which is no number", self.key, self.value));
-        self.value.parse().map_err(|_| unexpected())
+        value_size::value(&self.value).ok_or_else(unexpected)
     }
 
     fn number(&self) -> Result<Value> {

@@ -5,6 +5,7 @@ mod response;
 
 use super::http_connection::{HttpConnection, Request, Response};
 use super::tls::Tls;
+use super::value_size::{self, ValueSize};
 use super::{ClientEndpoint, Driver, excerpt, try_login};
 use crate::typed;
 use base64::Engine;
@@ -67,6 +68,9 @@ pub struct Options {
     /// How clients use TLS; `None` if they do not.
     #[serde(default, deserialize_with = "Tls::read")]
     tls: Option<Tls>,
+    /// The size of the text that stands for `value` in a body.
+    #[serde(default)]
+    value_bytes: ValueSize,
     /// The section for each kind of operation.
     #[serde(flatten)]
     operations: toml::Table,
@@ -80,6 +84,7 @@ pub struct Http {
     own: Arc<BTreeMap<String, Operation>>,
     password: Option<String>,
     tls: Option<Tls>,
+    value_bytes: ValueSize,
 }
 
 impl Http {
@@ -88,7 +93,7 @@ impl Http {
     /// # Errors
     /// If there is no operation, one needs more than a single request, or one has invalid templates or statuses.
     pub fn new(options: Options, arguments: &BTreeMap<String, BTreeSet<String>>) -> Result<Http, String> {
-        let Options { mut headers, user, password, tls, operations: mut sections } = options;
+        let Options { mut headers, user, password, tls, value_bytes, operations: mut sections } = options;
         if let Some(user) = &user {
             let secret =
                 BASE64_STANDARD.encode(format!("{user}:{}", password.as_deref().unwrap_or_default()));
@@ -119,6 +124,9 @@ impl Http {
         if operations.is_empty() && own.is_empty() {
             return Err("[client] has no operation such as [client.read]".to_owned());
         }
+        if value_bytes.text(0).len() > 1 && !operations.values().any(Operation::sends_only_value) {
+            return Err("[client] value_bytes needs an operation with body = \"{{ value }}\"".to_owned());
+        }
         let misplaced = |(kind, operation): (&CallKind, &Operation)| {
             operation.read_first && (*kind != CallKind::Cas || !operations.contains_key(&CallKind::Read))
         };
@@ -132,7 +140,7 @@ impl Http {
             let header = "headers = { Authorization = \"Bearer {{ password }}\" }";
             return Err(format!("[client] has a password that nothing sends: add `user`, or {header}"));
         }
-        Ok(Http { operations: Arc::new(operations), own: Arc::new(own), password, tls })
+        Ok(Http { operations: Arc::new(operations), own: Arc::new(own), password, tls, value_bytes })
     }
 }
 
@@ -152,7 +160,7 @@ fn read_section(name: &str, section: toml::Value) -> Result<(CallKind, Operation
     let is_named = |kind: &&CallKind| history::typed::name(kind.name()) == history::typed::name(name);
     let Some(kind) = CALLS.iter().find(is_named) else {
         return Err(format!(
-            "[client] has an unknown field {name:?}; this driver has headers, user, password and tls, and makes one request for \
+            "[client] has an unknown field {name:?}; this driver has headers, user, password, tls and value_bytes, and makes one request for \
              each of {}; other operations need a client program, or a place in [workloads]",
             names(&CALLS)
         ));
@@ -254,6 +262,9 @@ impl Connection {
         let password = self.driver.password.clone().filter(|password| !password.is_empty());
         let values = TemplateValues::of(call).with(self.driver.password.as_deref(), read);
         let mut request = operation.request(&values).map_err(failed)?;
+        if operation.sends_only_value() && !call.is_own() && !matches!(call, Call::Increment { .. }) {
+            request.body = self.driver.value_bytes.text(values.value).into();
+        }
         for _ in 0..=MAX_REDIRECTS {
             let mut response = match self.http.send(request.clone()).await {
                 Ok(response) => response,
@@ -262,6 +273,11 @@ impl Connection {
                 }
                 Err(error) => return Err(Outcome::Unknown(UnknownReason::Other(error.to_string()))),
             };
+            if let Some(value) =
+                value_size::large_value(&response.text).filter(|_| response.is_whole && !call.is_own())
+            {
+                (response.text, response.json) = (value.to_string(), Some(value.into()));
+            }
             // Some services quote the request in an error, and the history quotes the error.
             if let Some(password) = &password {
                 response.text = response.text.replace(password, "…");

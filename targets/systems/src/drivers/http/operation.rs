@@ -209,6 +209,11 @@ impl Operation {
         !self.missing.is_empty() || self.missing_if.is_some()
     }
 
+    /// Returns whether the body is the value and nothing else.
+    pub fn sends_only_value(&self) -> bool {
+        self.body.replace(' ', "") == "{{value}}"
+    }
+
     /// Returns whether one of the templates has this variable.
     pub fn uses(&self, variable: &str) -> bool {
         self.templates().any(|text| uses(text, variable))

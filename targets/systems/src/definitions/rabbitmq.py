@@ -1,0 +1,58 @@
+"""A client of RabbitMQ's quorum queues: IP CONFIRMS [init]. It acknowledges a message only after it has reported it."""
+
+import json
+import sys
+from typing import Any
+
+import pika
+
+
+class Queues:
+    """A connection, on which each queue is declared when it is first used."""
+
+    def __init__(self) -> None:
+        self.connection = pika.BlockingConnection(pika.ConnectionParameters(sys.argv[1]))
+        self.channel = self.connection.channel()
+        if sys.argv[2].lower() == "true":
+            self.channel.confirm_delivery()
+        self.declared: set[str] = set()
+
+    def declare(self, queue: str) -> None:
+        if queue not in self.declared:
+            self.channel.queue_declare(queue, durable=True, arguments={"x-queue-type": "quorum"})
+            self.declared.add(queue)
+
+
+def report(op: dict[str, Any], **result: Any) -> None:
+    print(json.dumps({"id": op["id"], **result}), flush=True)
+
+
+if sys.argv[3:] == ["init"]:
+    # A queue that is declared during a fault may never serve.
+    first = Queues()
+    for key in range(100):
+        first.declare(f"queue-{key}")
+    sys.exit()
+
+queues = None
+for op in map(json.loads, sys.stdin):
+    queue, outcome = f"queue-{op.get('key', 0)}", "fail"
+    try:
+        queues = queues or Queues()
+        queues.declare(queue)
+        outcome, value, delivery = "info", None, None
+        if op["f"] == "enqueue":
+            queues.channel.basic_publish("", queue, str(op["value"]), pika.BasicProperties(delivery_mode=2), mandatory=True)
+        elif op["f"] == "dequeue":
+            delivery, _, body = queues.channel.basic_get(queue)
+            value = int(body) if delivery else None
+        report(op, type="ok", value=value)
+        outcome = "reported"
+        if delivery:
+            queues.channel.basic_ack(delivery.delivery_tag)
+    except (pika.exceptions.AMQPError, OSError) as error:
+        if outcome != "reported":
+            report(op, type=outcome, error=type(error).__name__)
+        # The next program has a new connection, and the server delivers again what this one has not acknowledged.
+        if queues:
+            sys.exit(repr(error))

@@ -1,0 +1,185 @@
+//! The sections `[[fault]]` and `[triggers]` of a definition.
+
+use crate::command;
+use crate::definition::Definition;
+use crate::drivers::excerpt;
+use crate::variables::Variables;
+use cluster::OwnStep;
+use history::{AwaitedEvent, FaultKind, MessageKind};
+use regex::bytes::{Regex, RegexBuilder};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use toml::Spanned;
+
+/// The faults and triggers of a definition.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct OwnFaults {
+    #[serde(rename = "fault")]
+    faults: Vec<OwnFault>,
+    triggers: BTreeMap<String, Trigger>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OwnFault {
+    name: Spanned<String>,
+    /// The words that choose its nodes in `--nemesis`.
+    of: Option<String>,
+    #[serde(default)]
+    inject: Vec<String>,
+    #[serde(default)]
+    evidence: Vec<String>,
+    #[serde(default)]
+    repair: Vec<String>,
+    /// The settings with which its nodes are restarted, one after the other.
+    pub restart_with: Option<BTreeMap<String, serde_json::Value>>,
+    /// The command that fills the empty data directory of a node.
+    #[serde(default)]
+    pub restore: Vec<String>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Trigger {
+    log: Spanned<String>,
+}
+
+impl OwnFaults {
+    /// Returns the name of each fault, with the words that choose its nodes by default.
+    pub fn faults(&self) -> BTreeMap<String, String> {
+        let of = |fault: &OwnFault| {
+            let usual = if fault.restart_with.is_some() { "all" } else { "one" };
+            (fault.name.get_ref().clone(), fault.of.as_deref().map_or(usual.to_owned(), history::typed::name))
+        };
+        self.faults.iter().map(of).collect()
+    }
+
+    /// Returns the names of the triggers.
+    pub fn triggers(&self) -> Vec<String> {
+        self.triggers.keys().cloned().collect()
+    }
+
+    /// Returns whether this fault changes how nodes are started.
+    pub fn reconfigures(&self, name: &str) -> bool {
+        let changes = |settings: &BTreeMap<_, _>| !settings.is_empty();
+        self.find(name)
+            .is_some_and(|it| it.restart_with.as_ref().is_some_and(changes) || !it.restore.is_empty())
+    }
+
+    pub(crate) fn find(&self, name: &str) -> Option<&OwnFault> {
+        self.faults.iter().find(|fault| fault.name.get_ref() == name)
+    }
+
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Vec<String>> {
+        self.faults.iter().flat_map(OwnFault::commands)
+    }
+
+    /// Returns each trigger with its pattern.
+    pub(crate) fn patterns(&self, definition: &Definition) -> Result<Vec<(MessageKind, Regex)>, String> {
+        let pattern = |(name, Trigger { log }): (&String, &Trigger)| {
+            let regex = RegexBuilder::new(log.get_ref()).unicode(false).build();
+            let regex = regex.map_err(|why| format!("`log` is not a regular expression: {why}"));
+            let taken = AwaitedEvent::ALL.map(AwaitedEvent::name);
+            let both = check_name(name, &taken).and_then(|name| Ok((name, regex?)));
+            both.map_err(|why| format!("the trigger {name:?} in line {}: {why}", line(definition, log)))
+        };
+        self.triggers.iter().map(pattern).collect()
+    }
+
+    pub(crate) fn check(&self, definition: &Definition) -> Result<(), String> {
+        let mut taken =
+            [&FaultKind::ALL.map(FaultKind::name)[..], &["all", "none", "together", "heal"]].concat();
+        for fault in &self.faults {
+            let (name, line) = (fault.name.get_ref(), line(definition, &fault.name));
+            let checked = check_name(name, &taken).and_then(|_| fault.check(definition));
+            checked.map_err(|why| format!("the fault {name:?} in line {line}: {why}"))?;
+            taken.push(name);
+        }
+        self.patterns(definition).map(drop)
+    }
+}
+
+fn line(definition: &Definition, value: &Spanned<String>) -> usize {
+    definition.source[..value.span().start].matches('\n').count() + 1
+}
+
+fn check_name(name: &str, taken: &[&str]) -> Result<MessageKind, String> {
+    let advice = || format!("use up to {} lower-case letters, digits and hyphens", MessageKind::LONGEST);
+    let parsed: MessageKind = name.parse().map_err(|_| advice())?;
+    let is_free = parsed.to_string() == name && !taken.contains(&name);
+    if is_free { Ok(parsed) } else { Err("this name is taken; choose another".to_owned()) }
+}
+
+impl OwnFault {
+    fn commands(&self) -> [&Vec<String>; 4] {
+        [&self.inject, &self.evidence, &self.repair, &self.restore]
+    }
+
+    fn check(&self, definition: &Definition) -> Result<(), String> {
+        if self.inject.is_empty() && self.restore.is_empty() && self.restart_with.is_none() {
+            return Err("it needs `inject`, `restart_with` or `restore`".to_owned());
+        }
+        if !self.restore.is_empty() && definition.uses_systemd() {
+            return Err("systemd manages the data of these nodes, so they cannot have `restore`".to_owned());
+        }
+        let mut settings = self.restart_with.iter().flat_map(BTreeMap::keys);
+        if let Some(name) = settings.find(|name| !definition.settings.contains_key(*name)) {
+            return Err(format!("there is no setting {name:?}: give it a first value in [settings]"));
+        }
+        // It may apply to one role only.
+        let render =
+            |node: &Variables| self.commands().into_iter().try_for_each(|it| node.render_all(it).map(drop));
+        Variables::imaginary(definition).iter().map(render).reduce(Result::or).unwrap_or(Ok(()))
+    }
+
+    /// Runs the command of a step with the variables of a node, and returns what it shows; nothing if there is none.
+    pub(crate) fn run(&self, step: OwnStep, node: &Variables, limit: Duration) -> Result<String, String> {
+        let (key, words) = match step {
+            OwnStep::Inject => ("inject", &self.inject),
+            OwnStep::Observe => ("evidence", &self.evidence),
+            _ => ("repair", &self.repair),
+        };
+        if words.is_empty() {
+            return Ok(String::new());
+        }
+        let command = command::prepare(&node.render_all(words)?, &node.home)?;
+        let output =
+            command::run(command, limit, Some(&AtomicBool::new(false))).and_then(command::Finished::success);
+        let output = output.map_err(|why| format!("`{key}` failed: {why}"))?;
+        let output = excerpt(&output.split_whitespace().collect::<Vec<_>>().join(" "));
+        Ok(format!("`{key}` succeeded{}{output}", if output.is_empty() { "" } else { ": " }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_are_refused_with_their_line() {
+        let parse = |rest: &str| {
+            let start = "name = 'a'\nsettings.v = 1\n[[process]]\nname = 'a'\nstart = ['a']\n";
+            Definition::parse(&format!("{start}{rest}"), None)
+        };
+        let sound =
+            parse("[[fault]]\nname = 'up'\nrestart_with.v = 2\n[[fault]]\nname = 'c'\ninject = ['c']")
+                .unwrap();
+        assert_eq!(Vec::from_iter(sound.application().own.faults().into_values()), ["one", "all"]);
+        for (rest, expected) in [
+            ("[[fault]]\nname = 'up'", "in line 7: it needs `inject`"),
+            ("[[fault]]\nname = 'kill'\ninject = ['c']", "taken"),
+            ("[[fault]]\nname = 'Roll over'\ninject = ['c']", "lower-case letters"),
+            ("[[fault]]\nname = 'up'\nrestart_with.w = 2", "no setting \"w\""),
+            ("[[fault]]\nname = 'up'\ninject = ['{{ ipp }}']", "ipp"),
+            ("[[fault]]\nname = 'up'\ninjct = ['c']", "line 8"),
+            ("[triggers]\nsaved.log = '('", "in line 7: `log` is not a regular expression"),
+            ("[triggers]\nstarted.log = 'a'", "taken"),
+        ] {
+            let error = parse(rest).unwrap_err();
+            assert!(error.contains(expected), "{rest}: {error}");
+        }
+    }
+}
