@@ -1,8 +1,10 @@
 //! The state of a running cluster.
 
+use crate::faults::client_links::ClientLinks;
 use crate::faults::clocks::ClockFaults;
 use crate::faults::data_corruption::DataCorruption;
 use crate::faults::disks::LossyDisks;
+use crate::faults::own::OwnFaults;
 use crate::faults::processes;
 use crate::faults::resource_limits::ResourceLimits;
 use crate::members::Members;
@@ -38,6 +40,10 @@ pub struct ClusterState {
     pub data_corruption: DataCorruption,
     /// Limits the nodes' resources.
     pub resource_limits: ResourceLimits,
+    /// The links of clients that are cut.
+    pub client_links: Mutex<ClientLinks>,
+    /// The faults of the user that are not repaired yet.
+    pub own_faults: Mutex<OwnFaults>,
     /// Which nodes are members of the cluster, and the membership change in progress.
     pub members: Members,
     /// The channel to the harness, for events such as fault results and unexpected exits.
@@ -111,6 +117,8 @@ impl ClusterState {
             lossy_disks: LossyDisks::new(Arc::clone(&control), rng.split("disks")),
             data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
             resource_limits: ResourceLimits::new(control),
+            client_links: Mutex::default(),
+            own_faults: Mutex::default(),
             members: Members::new(ids, spares),
             events,
             pausing: Arc::default(),

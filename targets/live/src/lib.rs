@@ -45,11 +45,11 @@ pub mod warden;
 mod worker;
 
 pub use control::node_control::NodeControl;
-pub use docker::LABEL as DOCKER_LABEL;
+pub use docker::{ComposeFile, ComposeService, LABEL as DOCKER_LABEL, ServiceNode};
 pub use faults::resource_limits::clean as clean_groups;
 #[cfg(feature = "ssh")]
 pub use hosts::SshPlatform;
-pub use hosts::{ContainerizedSystem, DockerOptions, DockerPlatform, netns_ability};
+pub use hosts::{ComposePlatform, ContainerizedSystem, DockerOptions, DockerPlatform, netns_ability};
 pub use live_cluster::LiveCluster;
 pub use platform::{Hosts, Platform};
 

@@ -6,13 +6,14 @@ use crate::faults;
 use crate::faults::resource_limits;
 use crate::faults::thread_delays::ThreadDelays;
 use crate::message_logs;
+use crate::node::log_lines::LogLines;
 use crate::node::{EXIT_TIMEOUT, Node};
 use crate::platform::Platform;
 use crate::worker::{self, Job};
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,
 };
-use history::{Call, Fault, FaultKind, Link, NodeId, ProcessId, Rng, Time};
+use history::{Call, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -62,10 +63,12 @@ struct Running {
     cluster: Arc<ClusterState>,
     events: mpsc::Receiver<ClusterEvent>,
     faults: UnboundedSender<Fault>,
-    /// The tasks that inject faults and that reconnect lost hosts.
-    tasks: [JoinHandle<()>; 2],
+    /// The tasks that inject faults, reconnect lost hosts, and restart nodes.
+    tasks: [JoinHandle<()>; 3],
     workers: BTreeMap<ProcessId, UnboundedSender<Job>>,
     thread_delays: Option<ThreadDelays>,
+    /// The triggers for which faults wait, and how far the log of each node was searched for them.
+    triggers: (Vec<MessageKind>, BTreeMap<NodeId, LogLines>),
 }
 
 impl<G: Platform + Default> LiveCluster<G> {
@@ -154,7 +157,8 @@ impl<G> LiveCluster<G> {
             Fault::Cut { links, .. } | Fault::Impair { links, .. } => {
                 let ends = links.iter().flat_map(|link| [link.from, link.to]);
                 let selves = links.iter().filter(|link| link.from == link.to).map(|link| link.from);
-                selves.chain(ends.filter(|node| !self.nodes.contains(node))).next()
+                let is_side = |end: &NodeId| *end == NodeId::CLIENTS && matches!(fault, Fault::Cut { .. });
+                selves.chain(ends.filter(|node| !self.nodes.contains(node) && !is_side(node))).next()
             }
             Fault::Kill { nodes }
             | Fault::Terminate { nodes }
@@ -303,7 +307,8 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         let ((faults, requests), (lost_sender, lost_nodes)) = (unbounded_channel(), unbounded_channel());
         cluster.hosts.report_lost_hosts(lost_sender);
         let injecting = runtime.spawn(faults::serve(Arc::clone(&cluster), requests));
-        let tasks = [injecting, runtime.spawn(Arc::clone(&cluster).reconnect(lost_nodes))];
+        let restarting = runtime.spawn(faults::processes::restart_exited(Arc::clone(&cluster)));
+        let tasks = [injecting, restarting, runtime.spawn(Arc::clone(&cluster).reconnect(lost_nodes))];
         let (workers, starting) = (BTreeMap::new(), Arc::clone(&cluster));
         // A platform without lossy disks reports crash and disk faults as unavailable.
         let lossy = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
@@ -315,6 +320,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             tasks,
             workers,
             thread_delays: None,
+            triggers: Default::default(),
         });
         let mounted = if lossy { starting.mount_disks() } else { Ok(()) };
         let (first_read, clients) = (self.first_read.take(), self.clients);
@@ -429,6 +435,27 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         let epoch_ns =
             linux::clock::kernel_time() - i64::try_from(self.clock.elapsed().as_nanos()).unwrap_or(0);
         message_logs::take(&self.directory, &self.nodes, epoch_ns)
+    }
+
+    fn await_messages(&mut self, kinds: Vec<MessageKind>) {
+        let Some(Running { cluster, triggers: (awaited, logs), .. }) = &mut self.running else { return };
+        if awaited.is_empty() && !kinds.is_empty() {
+            *logs = cluster.nodes.iter().map(|(id, node)| (*id, LogLines::at_end(node.log()))).collect();
+        }
+        *awaited = kinds;
+    }
+
+    fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
+        let Some(Running { cluster, triggers: (awaited, logs), .. }) = &mut self.running else {
+            return Vec::new();
+        };
+        let mut seen = Vec::new();
+        for (id, log) in logs.iter_mut().filter(|_| !awaited.is_empty()) {
+            let lines = log.read(cluster.nodes[id].log());
+            let triggers = lines.lines().flat_map(|line| self.system.triggers_in(line));
+            seen.extend(triggers.filter(|trigger| awaited.contains(trigger)).map(|trigger| (trigger, *id)));
+        }
+        seen
     }
 
     fn require_empty(&mut self, read: Call) {

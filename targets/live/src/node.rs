@@ -1,5 +1,6 @@
 //! Starts, signals, observes and reaps the processes of one node.
 
+pub(crate) mod log_lines;
 mod process_state;
 pub(crate) mod sync_count;
 pub(crate) mod wall_clock_offset;
@@ -121,6 +122,11 @@ impl Node {
     /// Returns the node's data directory.
     pub fn data_dir(&self) -> &Path {
         &self.config.data
+    }
+
+    /// Returns the file with the output of the node's processes.
+    pub fn log(&self) -> &Path {
+        &self.log
     }
 
     /// Calls `read` with the state of the node's process, and returns what `read` returns.
@@ -284,6 +290,12 @@ impl Node {
             if !expected {
                 let (how, mut transition) = (describe_exit(state, &last_line), self.transition());
                 match transition.kind {
+                    None if self.hosts.restarts(self.id(), ended.is_none_or(|end| !end.success())) => {
+                        tracing::warn!(
+                            "{} has exited, and is started again as its restart policy says: {how}",
+                            self.id()
+                        );
+                    }
                     None => self.report_exit(how),
                     Some(_) => transition.exit = Some(how),
                 }

@@ -150,6 +150,17 @@ pub trait Hosts: Send + Sync {
         false
     }
 
+    /// Whether the user expects a node to be started again after it has exited by itself, as with `restart` in a Compose file.
+    /// Such an exit is no anomaly.
+    fn restarts(&self, _: NodeId, _has_failed: bool) -> bool {
+        false
+    }
+
+    /// Whether each node is a process of this machine with a network namespace of its own.
+    fn has_own_networks(&self) -> bool {
+        false
+    }
+
     /// Whether the nodes are external: they ran before the cluster was started and keep running when it is stopped.
     fn are_external(&self) -> bool {
         false

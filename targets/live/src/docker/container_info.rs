@@ -38,6 +38,13 @@ struct State {
     pid: u32,
     #[serde(default)]
     exit_code: i32,
+    health: Option<Health>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Health {
+    status: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -158,6 +165,16 @@ impl ContainerInfo {
     /// Returns the exit code with which the container's main process ended last; `None` while the container is running.
     pub fn exit_code(&self) -> Option<i32> {
         (!self.state.running).then_some(self.state.exit_code)
+    }
+
+    /// Returns the result of the container's health check, such as `healthy`; `None` if it has none.
+    pub fn health(&self) -> Option<&str> {
+        self.state.health.as_ref().map(|health| &*health.status).filter(|status| !status.is_empty())
+    }
+
+    /// Whether the container or its image declares a port.
+    pub fn has_ports(&self) -> bool {
+        self.network_settings.ports.as_ref().is_some_and(|ports| !ports.is_empty())
     }
 
     /// Returns the container's addresses on all its networks.

@@ -1,9 +1,11 @@
 //! Runs the command line of a container engine.
 
 use super::engine_location;
+use linux::tether::Tether;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::{self, Read};
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
@@ -82,33 +84,66 @@ impl Engine {
     ///
     /// # Errors
     /// With the engine's error message; or if it is not installed or does not finish within a minute.
-    pub fn run_with_input(
+    pub fn run_with_input(&self, args: &[&str], input: impl Read + Send + 'static) -> Result<String, String> {
+        self.execute(args, input, None)
+    }
+
+    /// Like [`Engine::run_with_input`], for a command that may take as long as `limit`. It ends with this process, and so do the
+    /// processes that it starts.
+    ///
+    /// # Errors
+    /// As [`Engine::run`].
+    pub fn run_tethered(
+        &self,
+        args: &[&str],
+        input: impl Read + Send + 'static,
+        limit: Duration,
+    ) -> Result<String, String> {
+        self.execute(args, input, Some(limit))
+    }
+
+    /// Returns the last lines of the output of a container, as one.
+    pub fn log_tail(&self, container: &str) -> String {
+        let output = Command::new(&self.command)
+            .args(["logs", "--tail", "3", container])
+            .stdin(Stdio::null())
+            .output();
+        let text = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
+        error_message(&String::from_utf8_lossy(&text)).unwrap_or_else(|| "it is empty".to_owned())
+    }
+
+    fn execute(
         &self,
         args: &[&str],
         mut input: impl Read + Send + 'static,
+        long: Option<Duration>,
     ) -> Result<String, String> {
         // The subcommand without its options, for error messages.
         let words = args.iter().take_while(|word| !word.starts_with('-')).take(2);
         let doing = words.fold(self.command.clone(), |doing, word| format!("{doing} {word}"));
         let mut command = Command::new(&self.command);
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        if long.is_some() {
+            command.process_group(0);
+        }
         let mut child = command.spawn().map_err(|why| match why.kind() {
             io::ErrorKind::NotFound => format!("{doing}: {} is {NOT_INSTALLED}", self.command),
             _ => format!("{doing}: {why}"),
         })?;
+        let (_tether, limit) = (long.map(|_| Tether::hold(child.id())), long.unwrap_or(TIMEOUT));
         let (pid, (sender, receiver)) = (Pid::from_raw(child.id().cast_signed()), channel());
         thread::spawn(move || {
             // If it does not read its input, its own error message says why.
             let _unread = child.stdin.take().map(|mut stdin| io::copy(&mut input, &mut stdin));
             let _not_waiting = sender.send(child.wait_with_output());
         });
-        match receiver.recv_timeout(TIMEOUT) {
+        match receiver.recv_timeout(limit) {
             Ok(Ok(output)) => output_of(&output).map_err(|why| format!("{doing}: {why}")),
             Ok(Err(why)) => Err(format!("{doing}: {why}")),
             Err(RecvTimeoutError::Timeout) => {
                 // The thread above has not reaped it yet, so its PID was not reused.
                 let _gone = kill(pid, Signal::SIGKILL);
-                Err(format!("{doing}: did not finish within {} s", TIMEOUT.as_secs()))
+                Err(format!("{doing}: did not finish within {} s", limit.as_secs()))
             }
             Err(RecvTimeoutError::Disconnected) => {
                 Err(format!("{doing}: a thread of Tribunal has failed; please report this bug"))

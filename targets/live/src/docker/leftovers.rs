@@ -24,9 +24,10 @@ impl Kind {
 }
 
 /// In the order in which they can be removed.
-const KINDS: [Kind; 3] = [
+const KINDS: [Kind; 4] = [
     Kind { list: &["ps", "--all", "--format", "{{.Names}}"], remove: &["rm", "--force", "--volumes"] },
     Kind { list: &["network", "ls", "--format", "{{.Name}}"], remove: &["network", "rm"] },
+    Kind { list: &["volume", "ls", "--format", "{{.Name}}"], remove: &["volume", "rm"] },
     Kind { list: &["images", "--format", "{{.Repository}}"], remove: &["rmi", "--force"] },
 ];
 

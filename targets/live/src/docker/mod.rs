@@ -18,7 +18,9 @@ mod tcp_sockets;
 mod undo_log;
 
 pub use crate::run_id::{LABEL, RunId};
-pub use compose::containers as compose_containers;
+pub use compose::file::{ComposeFile, ComposeService};
+pub use compose::project::{Project, ServiceNode};
+pub use compose::running::containers as compose_containers;
 pub use container::{AttachedCommand, Container};
 pub use container_info::{Attachment, ContainerInfo};
 pub use container_network::{ContainerNetwork, addresses as local_addresses};

@@ -53,31 +53,9 @@ impl DockerResources {
         let mut resources =
             DockerResources { engine, run, network: [0; 3], cleaned_up: AtomicBool::new(false) };
         image::import(&resources.engine, program, run)?;
-        resources.network = resources.create_network().map_err(|why| HarnessError::new(NETWORK, why))?;
+        resources.network = create_network(&resources.engine, run, &run.to_string(), &[])
+            .map_err(|why| HarnessError::new(NETWORK, why))?;
         Ok(resources)
-    }
-
-    /// Creates a network in a subnet that is not in use, and returns the first three bytes of its addresses.
-    fn create_network(&self) -> Result<[u8; 3], String> {
-        let (label, name) = (format!("{LABEL}={}", self.run), self.run.to_string());
-        let routes = fs::read_to_string(ROUTES).unwrap_or_default();
-        let mut why = "this machine has routes to all of them (`ip route`)".to_owned();
-        let first = self.run.subnet_start();
-        let subnets = RANGES.into_iter().flat_map(|[a, b]| {
-            (0..=u32::from(u8::MAX)).map(move |step| [a, b, first.wrapping_add(step).to_be_bytes()[3]])
-        });
-        // Some engines check only their own networks.
-        for [a, b, c] in subnets.filter(|subnet| !is_routed(&routes, *subnet)) {
-            let subnet = format!("{a}.{b}.{c}.0/24");
-            let args = ["network", "create", "--label", &label, "--subnet", &subnet, &name];
-            match self.engine.run(&args) {
-                Ok(_) => return Ok([a, b, c]),
-                Err(in_use) if in_use.contains("overlap") || in_use.contains("already") => why = in_use,
-                Err(other) => return Err(other),
-            }
-        }
-        let all = RANGES.map(|[a, b]| format!("{a}.{b}.N.0/24")).join(" and ");
-        Err(format!("every subnet {all} is in use: {why}"))
     }
 
     /// Returns the engine that has the image and the network.
@@ -126,6 +104,35 @@ impl Drop for DockerResources {
             tracing::error!("{left}; `tribunal clean` removes it once this program has ended");
         }
     }
+}
+
+/// Creates a network in a subnet that is not in use, and returns the first three bytes of its addresses. `options` are further
+/// arguments of `network create`.
+pub(super) fn create_network(
+    engine: &Engine,
+    run: RunId,
+    name: &str,
+    options: &[&str],
+) -> Result<[u8; 3], String> {
+    let label = format!("{LABEL}={run}");
+    let routes = fs::read_to_string(ROUTES).unwrap_or_default();
+    let mut why = "this machine has routes to all of them (`ip route`)".to_owned();
+    let first = run.subnet_start();
+    let subnets = RANGES.into_iter().flat_map(|[a, b]| {
+        (0..=u32::from(u8::MAX)).map(move |step| [a, b, first.wrapping_add(step).to_be_bytes()[3]])
+    });
+    // Some engines check only their own networks.
+    for [a, b, c] in subnets.filter(|subnet| !is_routed(&routes, *subnet)) {
+        let subnet = format!("{a}.{b}.{c}.0/24");
+        let args = ["network", "create", "--label", &label, "--subnet", &subnet, name];
+        match engine.run(&[&args[..], options].concat()) {
+            Ok(_) => return Ok([a, b, c]),
+            Err(in_use) if in_use.contains("overlap") || in_use.contains("already") => why = in_use,
+            Err(other) => return Err(other),
+        }
+    }
+    let all = RANGES.map(|[a, b]| format!("{a}.{b}.N.0/24")).join(" and ");
+    Err(format!("every subnet {all} is in use: {why}"))
 }
 
 /// Whether one of these routes, the text of [`ROUTES`], leads to addresses that begin with these three bytes. A container

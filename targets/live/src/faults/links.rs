@@ -1,10 +1,11 @@
 //! Link faults: cuts and impairments. One counts as installed when the links' counters show its effect on the system's own
 //! traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
 
+use super::client_links::AllLinks;
 use super::{PendingResult, Watched, at_once, installed};
 use crate::cluster_state::ClusterState;
 use crate::link::{LinkCondition, LinkCounts};
-use crate::network::TrafficUnit;
+use crate::network::{Network, TrafficUnit};
 use history::{Injection, Link, LinkFault};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +44,7 @@ pub fn impair(cluster: &Arc<ClusterState>, links: &[Link], impairment: LinkFault
     if links.is_empty() {
         return at_once(Injection::Skipped("the fault names no links".to_owned()));
     }
-    let is_stream = cluster.hosts.network().traffic_unit() == TrafficUnit::Chunks;
+    let is_stream = AllLinks(cluster).traffic_unit() == TrafficUnit::Chunks;
     if is_stream && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0 {
         let why = "this system's streams cannot be split into messages, so none can be lost, duplicated, reordered or corrupted";
         return at_once(Injection::Skipped(why.to_owned()));
@@ -77,13 +78,13 @@ fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> Injection {
 
 /// Repairs every cut link.
 pub fn repair_cuts(cluster: &Arc<ClusterState>) -> PendingResult {
-    let links = cluster.hosts.network().links_where(&|condition| condition.cut);
+    let links = AllLinks(cluster).links_where(&|condition| condition.cut);
     repair(cluster, &links, |condition| condition.cut = false)
 }
 
 /// Removes the impairments of all links.
 pub fn repair_impairments(cluster: &Arc<ClusterState>) -> PendingResult {
-    let links = cluster.hosts.network().links_where(&is_impaired);
+    let links = AllLinks(cluster).links_where(&is_impaired);
     repair(cluster, &links, |condition| condition.impairment = LinkFault::default())
 }
 
@@ -131,7 +132,7 @@ fn change(
     expected: Expected,
     conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> Injection + Send + 'static,
 ) -> PendingResult {
-    let network = cluster.hosts.network();
+    let network = AllLinks(cluster);
     let changed = network.counts(links).and_then(|before| network.change(links, &change).map(|()| before));
     let before = match changed {
         Ok(before) => before,
@@ -140,7 +141,7 @@ fn change(
     let (cluster, links) = (Arc::clone(cluster), links.to_vec());
     Box::pin(async move {
         match watch(&cluster, &links, &before, expected).await {
-            Ok(seen) => conclude(&seen, cluster.hosts.network().traffic_unit()),
+            Ok(seen) => conclude(&seen, AllLinks(&cluster).traffic_unit()),
             Err(why) => Injection::Doubtful(why),
         }
     })
@@ -154,7 +155,7 @@ async fn watch(
     before: &[LinkCounts],
     Expected { effect, lasts }: Expected,
 ) -> Result<Vec<LinkCounts>, String> {
-    let (network, mut watched, mut first_effect) = (cluster.hosts.network(), Watched::default(), None);
+    let (network, mut watched, mut first_effect) = (AllLinks(cluster), Watched::default(), None);
     let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
     let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {

@@ -3,12 +3,14 @@
 //! Faults are injected one after the other, in the order in which they were requested. Observing the effect of a
 //! fault takes time and happens concurrently, so that later faults do not wait for it.
 
+pub(crate) mod client_links;
 pub(crate) mod clock_readings;
 pub(crate) mod clocks;
 pub(crate) mod data_corruption;
 pub(crate) mod disks;
 mod links;
 mod members;
+pub(crate) mod own;
 pub mod processes;
 pub(crate) mod resource_limits;
 pub(crate) mod thread_delays;
@@ -43,6 +45,9 @@ pub async fn serve(cluster: Arc<ClusterState>, mut faults: mpsc::UnboundedReceiv
 
 /// Injects or repairs a fault.
 async fn inject(cluster: &Arc<ClusterState>, fault: &Fault) -> PendingResult {
+    if let Some(fault) = fault.as_own() {
+        return own::apply(cluster, fault);
+    }
     match fault {
         Fault::Cut { links, .. } => links::cut(cluster, links),
         Fault::Impair { links, trouble } => links::impair(cluster, links, *trouble),

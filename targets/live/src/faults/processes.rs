@@ -1,6 +1,7 @@
 //! Faults of processes: kill, terminate, start, pause and resume. One counts as installed when the kernel reports the
 //! exit or state of the process.
 
+use super::client_links::AllLinks;
 use super::{PendingResult, at_once, clocks, conclusion, resource_limits};
 use crate::cluster_state::ClusterState;
 use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, exited_on_sigterm, was_killed};
@@ -16,6 +17,8 @@ use tokio::time::{Instant, sleep};
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a node that was not ready in time: longer than any run.
 const LATE_START_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+/// How often nodes with a restart policy are looked at.
+const RESTART_DELAY: Duration = Duration::from_millis(250);
 /// The nodes that a signal was sent to, with their processes.
 pub type SignalledNodes = Vec<(Arc<Node>, NodeProcess)>;
 
@@ -87,6 +90,7 @@ pub async fn start(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResu
         match node.start(cluster.members.joined_cluster(node.id())).await {
             Ok(None) => skipped.push(format!("{} was already running", node.id())),
             Ok(Some(pid)) => {
+                doubts.extend(AllLinks(cluster).refresh(node.id()).err());
                 // Other programs do not run yet.
                 let later = cluster.system.starts_other_programs();
                 let clock_fault = if later { None } else { clocks::reapply(cluster, node, pid).await };
@@ -134,6 +138,23 @@ pub async fn start(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResu
         }
         conclusion(seen, doubts)
     })
+}
+
+/// Takes the place of the restart policies of containers, which would also end kills. It runs until it is cancelled.
+pub async fn restart_exited(cluster: Arc<ClusterState>) {
+    while cluster.hosts.are_external() {
+        sleep(RESTART_DELAY).await;
+        for (id, node) in &cluster.nodes {
+            let has_failed = node.state(|state| {
+                let has_failed =
+                    state.exit_status.map(|end| !end.success()).or(state.start_failed.then_some(true));
+                has_failed.filter(|_| !state.killed)
+            });
+            if has_failed.is_some_and(|has_failed| cluster.hosts.restarts(*id, has_failed)) {
+                tokio::spawn(start(&cluster, &[*id]).await);
+            }
+        }
+    }
 }
 
 /// Waits until a node that was not ready in time serves clients, or until its process `pid` exits or is killed.

@@ -299,6 +299,10 @@ impl Hosts for ContainerHosts {
         &self.network
     }
 
+    fn has_own_networks(&self) -> bool {
+        true
+    }
+
     fn has_own_cgroups(&self) -> bool {
         true
     }

@@ -10,7 +10,7 @@ use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::docker::{
     self, AttachedCommand, Attachment, Container, ContainerChanges, ContainerInfo, ContainerNetwork,
-    ContainerProcess, Engine, UndoLog,
+    ContainerProcess, Engine, Project, UndoLog,
 };
 use crate::network::Network;
 use agent::protocol::{Answer, Request};
@@ -62,6 +62,8 @@ pub struct ExternalContainers {
     undo_log: UndoLog,
     /// The commands that read their output until they exit.
     attached_commands: Mutex<BTreeMap<NodeId, AttachedCommand>>,
+    /// What the run has created, if the containers are those of a Compose file. It is removed last.
+    project: Option<Project>,
 }
 
 #[derive(Debug)]
@@ -129,9 +131,15 @@ impl ExternalContainers {
             control: ContainerControl::default(),
             undo_log,
             attached_commands: Mutex::default(),
+            project: None,
         };
         containers.remove_restart_policies()?;
         Ok(containers)
+    }
+
+    /// Marks these containers as the nodes of a project, which is removed with them.
+    pub fn of_project(self, project: Project) -> ExternalContainers {
+        ExternalContainers { project: Some(project), ..self }
     }
 
     /// Removes the restart policies, because a killed container must stay down until it is started here.
@@ -359,6 +367,10 @@ impl Hosts for ExternalContainers {
 
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
         let at = |port: &u16| SocketAddr::from((self.container(node).address, *port));
+        if let Some(project) = &self.project {
+            let clients = at(&project.client_port(node).unwrap_or_default());
+            return project.is_ready(node).then_some(Addresses { peers: clients, clients, control: clients });
+        }
         match self.ports.as_slice() {
             [peers, clients, control] => {
                 Some(Addresses { peers: at(peers), clients: at(clients), control: at(control) })
@@ -370,10 +382,23 @@ impl Hosts for ExternalContainers {
         }
     }
 
+    fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
+        self.project.iter().for_each(|project| project.observe(config.node));
+        Ok(())
+    }
+
+    fn restarts(&self, node: NodeId, has_failed: bool) -> bool {
+        let policy = self.container(node).restart_policy.as_ref().filter(|_| self.project.is_some());
+        policy.is_some_and(|policy| has_failed || !policy.starts_with("on-failure"))
+    }
+
     /// Reads the output of the container from now on, and ends with the container. `docker start --attach` would also forward
     /// signals: if Tribunal is stopped as a service, all its processes get one, and the user's container would end.
     fn command_on_host(&self, config: &NodeConfig, _: NodeCommand) -> io::Result<NodeCommand> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        // All output of a project belongs to the run.
+        let is_new = self.project.is_some() && !self.attached_commands().contains_key(&config.node);
+        let now = if is_new { Duration::ZERO } else { now };
         let since = format!("{}.{:09}", now.as_secs(), now.subsec_nanos());
         let args = ["logs", "--follow", "--since", &since, &self.container(config.node).name];
         let args = args.map(str::to_owned).to_vec();
@@ -381,6 +406,7 @@ impl Hosts for ExternalContainers {
     }
 
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
+        self.project.iter().for_each(|project| project.record_start(node));
         let started = self.network.start_node(node, || self.run(node, command))?;
         self.attached_commands().insert(node, started.attached_command()?);
         // Entries for the previous process are obsolete, but the new control group has the same name, so its limits
@@ -418,6 +444,10 @@ impl Hosts for ExternalContainers {
         }
     }
 
+    fn has_own_networks(&self) -> bool {
+        true
+    }
+
     fn has_own_cgroups(&self) -> bool {
         true
     }
@@ -434,7 +464,8 @@ impl Hosts for ExternalContainers {
     }
 
     fn clean_up(&self) -> Result<(), String> {
-        self.undo_log.close()
+        let reverted = self.undo_log.close();
+        self.project.as_ref().map_or(reverted, Project::remove)
     }
 }
 

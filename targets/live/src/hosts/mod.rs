@@ -1,5 +1,6 @@
 //! The platforms that nodes run on.
 
+mod compose;
 mod container_control;
 mod docker;
 mod external;
@@ -7,6 +8,7 @@ mod local;
 mod netns;
 #[cfg(feature = "ssh")]
 mod ssh;
+pub use compose::ComposePlatform;
 pub use docker::{ContainerizedSystem, DockerOptions, DockerPlatform};
 pub use external::CONTAINERS_RUN_NODES;
 pub use local::LocalPlatform;
@@ -19,7 +21,7 @@ use cluster::{HarnessError, Ports};
 use tokio::runtime::Runtime;
 
 /// Every node has its own network namespace, so all of them use the same ports.
-const PORTS: Ports = Ports { peers: 7001, clients: 7002, control: 7003 };
+pub(crate) const PORTS: Ports = Ports { peers: 7001, clients: 7002, control: 7003 };
 
 /// Starts the Tokio runtime. Its threads, and the sockets opened on them, belong to the network namespace of the calling
 /// thread.

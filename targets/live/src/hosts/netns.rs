@@ -101,6 +101,10 @@ impl Hosts for NamespaceHosts {
         Ok(Box::new(IsolatedProcess::start(command, &node.to_string(), &network)?))
     }
 
+    fn has_own_networks(&self) -> bool {
+        true
+    }
+
     fn starts_children(&self) -> bool {
         true
     }

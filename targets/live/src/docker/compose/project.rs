@@ -1,0 +1,219 @@
+//! The containers, networks, volumes and images that a run creates from a Compose file. All have its name and label, so they are
+//! removed like its other objects, also after a kill.
+
+use super::file::ComposeFile;
+use crate::docker::container_info::ContainerInfo;
+use crate::docker::engine::Engine;
+use crate::docker::{leftovers, resources, tcp_sockets};
+use crate::run_id::{LABEL, RunId};
+use history::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Cursor;
+use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// The time limit for pulling and building images, and for the start of services that wait for each other.
+const UP_TIMEOUT: Duration = Duration::from_secs(1800);
+/// How long a service may take to listen if the file declares no port of it. It may be a worker, which never listens.
+const GRACE: Duration = Duration::from_secs(3);
+/// The same if its image declares one.
+const GRACE_WITH_PORT: Duration = Duration::from_secs(15);
+/// The pause after a service was found not to be ready.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A node that is a container of a service.
+#[derive(Debug, Clone)]
+pub struct ServiceNode {
+    /// The name of the service.
+    pub service: String,
+    /// The port to which clients connect, if they do.
+    pub client_port: Option<u16>,
+}
+
+/// A running project. Dropping this removes it.
+#[derive(Debug)]
+pub struct Project {
+    engine: Engine,
+    run: RunId,
+    nodes: BTreeMap<NodeId, ServiceNode>,
+    /// The nodes that are ready only when they listen on some port.
+    listeners: BTreeSet<NodeId>,
+    /// The nodes that were ready since their last start.
+    ready: Mutex<BTreeSet<NodeId>>,
+}
+
+impl Project {
+    /// Starts all services of a file, and waits at most `limit` until those of the `nodes` are ready.
+    ///
+    /// # Errors
+    /// If that fails: why. Nothing is left then.
+    pub fn up(
+        engine: Engine,
+        path: &Path,
+        nodes: BTreeMap<NodeId, ServiceNode>,
+        limit: Duration,
+    ) -> Result<Project, String> {
+        let file = ComposeFile::read(engine.command(), path)?;
+        file.check(nodes.values().map(|node| &node.service))?;
+        // What killed runs have left may hold the published ports.
+        let _kept = leftovers::remove(&engine, RunId::is_over);
+        let services = file.services();
+        let has_ports =
+            |node: &ServiceNode| services.iter().any(|it| it.name == node.service && !it.ports.is_empty());
+        let listeners = nodes.iter().filter(|(_, node)| has_ports(node)).map(|(id, _)| *id).collect();
+        let run = RunId::new().map_err(|why| why.to_string())?;
+        let mut project = Project { engine, run, nodes, listeners, ready: Mutex::default() };
+        let mut containers = BTreeMap::<String, Vec<String>>::new();
+        for (id, node) in &project.nodes {
+            containers.entry(node.service.clone()).or_default().push(project.container(*id));
+        }
+        let name = run.to_string();
+        let changed = file.for_run(&name, &containers, &project.create_networks(&file)?)?;
+        let directory = path.with_file_name(".").display().to_string();
+        let up = [
+            "compose",
+            "--project-name",
+            &name,
+            "--project-directory",
+            &directory,
+            "--progress",
+            "quiet",
+            "--file",
+            "-",
+        ];
+        // Not by a file, because it has the values of all variables, also of passwords.
+        let input = Cursor::new(changed.to_string());
+        project.engine.run_tethered(&[&up[..], &["up", "--detach"]].concat(), input, UP_TIMEOUT)?;
+        project.await_nodes(limit).map(|()| project)
+    }
+
+    /// Creates the networks of a file, and returns the range of addresses of each. Only such a network allows fixed addresses.
+    fn create_networks(&self, file: &ComposeFile) -> Result<BTreeMap<String, String>, String> {
+        let mut subnets = BTreeMap::new();
+        for network in file.networks()? {
+            let (name, label) = (self.run.object_name(&network.key), format!("{LABEL}={}", self.run));
+            let options: Vec<&str> = network.options.iter().map(String::as_str).collect();
+            let subnet = if let Some(subnet) = network.subnet {
+                let create = ["network", "create", "--label", &label, "--subnet", &subnet, &name];
+                self.engine.run(&[&create[..], &options].concat())?;
+                subnet
+            } else {
+                let [a, b, c] = resources::create_network(&self.engine, self.run, &name, &options)?;
+                format!("{a}.{b}.{c}.0/24")
+            };
+            subnets.insert(network.key, subnet);
+        }
+        Ok(subnets)
+    }
+
+    /// Waits until all nodes are ready at the same time. The engine still restarts those that exit because others are not.
+    fn await_nodes(&mut self, limit: Duration) -> Result<(), String> {
+        let (begin, names) = (Instant::now(), self.containers());
+        loop {
+            let infos =
+                ContainerInfo::of_all(&self.engine, &names.iter().map(String::as_str).collect::<Vec<_>>())?;
+            let (mut late, mut listening) = (None, Vec::new());
+            for ((id, ServiceNode { service, .. }), info) in self.nodes.iter().zip(infos) {
+                let log = || self.engine.log_tail(&self.container(*id));
+                match info.exit_code() {
+                    Some(0) => {
+                        return Err(format!(
+                            "{service} has ended; if it is a job, leave it out of [roles] (`tribunal init --compose`)"
+                        ));
+                    }
+                    Some(code) => {
+                        return Err(format!("{service} has exited with {code}; its log ends: {}", log()));
+                    }
+                    None => {}
+                }
+                let grace = if info.has_ports() { GRACE_WITH_PORT } else { GRACE }.min(limit);
+                let may_listen = info.health().is_none() && begin.elapsed() < grace;
+                match self.listens_if_ready(*id, info) {
+                    Ok(true) => listening.push(*id),
+                    Ok(false) if !may_listen => {}
+                    Err(why) if begin.elapsed() >= limit => {
+                        let limit = limit.as_secs();
+                        return Err(format!(
+                            "{service} {why} after {limit} s (see `start_seconds`); its log ends: {}",
+                            log()
+                        ));
+                    }
+                    _ => late = Some(id),
+                }
+            }
+            if late.is_none() {
+                self.listeners.extend(listening);
+                return Ok(());
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Returns whether a node listens on some port. The error says why it is not ready.
+    fn listens_if_ready(&self, node: NodeId, info: ContainerInfo) -> Result<bool, String> {
+        if info.health().is_some_and(|health| health != "healthy") {
+            return Err("is not healthy".to_owned());
+        }
+        let process = info.process(&self.engine).ok().flatten().ok_or("is not running")?;
+        let mut ports = tcp_sockets::listening(&process).map_err(|_| "is not running")?;
+        ports.retain(|address| !address.ip().is_loopback());
+        match self.client_port(node) {
+            Some(port) if !ports.iter().any(|address| address.port() == port) => {
+                Err(format!("does not listen on port {port}"))
+            }
+            _ if ports.is_empty() && self.listeners.contains(&node) => Err("listens on no port".to_owned()),
+            _ => Ok(!ports.is_empty()),
+        }
+    }
+
+    /// Finds out whether a node has become ready, for [`Project::is_ready`]. It blocks for a moment.
+    pub fn observe(&self, node: NodeId) {
+        let info = ContainerInfo::of(&self.engine, &self.container(node));
+        match info.and_then(|info| self.listens_if_ready(node, info)) {
+            Ok(_) => drop(self.ready.lock().unwrap_or_else(PoisonError::into_inner).insert(node)),
+            Err(_) => sleep(POLL_INTERVAL),
+        }
+    }
+
+    /// Returns whether a node was seen to be ready since its last start.
+    pub fn is_ready(&self, node: NodeId) -> bool {
+        self.ready.lock().unwrap_or_else(PoisonError::into_inner).contains(&node)
+    }
+
+    /// Records that a node is started.
+    pub fn record_start(&self, node: NodeId) {
+        self.ready.lock().unwrap_or_else(PoisonError::into_inner).remove(&node);
+    }
+
+    /// Returns the port of a node to which clients connect, if they do.
+    pub fn client_port(&self, node: NodeId) -> Option<u16> {
+        self.nodes.get(&node)?.client_port
+    }
+
+    fn container(&self, node: NodeId) -> String {
+        self.run.object_name(format!("n{}", node.0))
+    }
+
+    /// Returns the names of the containers of the nodes, in their order.
+    pub fn containers(&self) -> Vec<String> {
+        self.nodes.keys().map(|node| self.container(*node)).collect()
+    }
+
+    /// Removes everything.
+    ///
+    /// # Errors
+    /// If something is left: what.
+    pub fn remove(&self) -> Result<(), String> {
+        leftovers::remove(&self.engine, |run| run == self.run).map(drop)
+    }
+}
+
+impl Drop for Project {
+    fn drop(&mut self) {
+        if let Err(left) = self.remove() {
+            tracing::error!("{left}; `tribunal clean` removes it once this program has ended");
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Faults that the user has defined: commands, rolling restarts, and restores from a backup. One counts as installed when all its
+//! steps have succeeded.
+
+use super::{PendingResult, at_once, installed, processes};
+use crate::cluster_state::ClusterState;
+use crate::node::ProcessState;
+use cluster::{OwnRestart, OwnStep};
+use history::own_fault::OwnFault;
+use history::{Injection, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, MutexGuard, PoisonError};
+use tokio::sync::oneshot;
+
+/// The faults of the user in a cluster. They and their repairs take turns, in the order of their requests.
+#[derive(Default)]
+pub struct OwnFaults {
+    /// The nodes to repair, by the name of the fault.
+    affected: BTreeMap<String, BTreeSet<NodeId>>,
+    /// Is closed when the last request is done.
+    last: Option<oneshot::Receiver<()>>,
+    /// The names of the faults that are being injected, or wait for their turn.
+    pending: BTreeSet<String>,
+}
+
+fn state(cluster: &ClusterState) -> MutexGuard<'_, OwnFaults> {
+    cluster.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Injects or repairs a fault. That may take long, so faults of other kinds do not wait for it.
+pub fn apply(
+    cluster: &Arc<ClusterState>,
+    OwnFault { name, nodes, repair, .. }: OwnFault<'_>,
+) -> PendingResult {
+    if !repair && !state(cluster).pending.insert(name.to_owned()) {
+        return at_once(Injection::Skipped(format!("the last {name} is still in progress")));
+    }
+    let (cluster, name, nodes, (turn, done)) =
+        (Arc::clone(cluster), name.to_owned(), nodes.to_vec(), oneshot::channel());
+    let before = state(&cluster).last.replace(done);
+    Box::pin(async move {
+        let _turn = turn;
+        if let Some(before) = before {
+            let _closed = before.await;
+        }
+        let seen = if repair {
+            let nodes = Vec::from_iter(state(&cluster).affected.get(&name).cloned().unwrap_or_default());
+            // After a failure, the next repair tries again.
+            steps(&cluster, &name, OwnStep::Repair, &nodes)
+                .await
+                .inspect(|_| drop(state(&cluster).affected.remove(&name)))
+        } else {
+            state(&cluster).affected.entry(name.clone()).or_default().extend(&nodes);
+            let seen = inject(&cluster, &name, &nodes).await;
+            state(&cluster).pending.remove(&name);
+            seen
+        };
+        match seen {
+            Ok(seen) if seen.is_empty() => installed("there was nothing to do"),
+            Ok(seen) => installed(seen.join("; ")),
+            Err(why) => Injection::Doubtful(why),
+        }
+    })
+}
+
+async fn inject(cluster: &Arc<ClusterState>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
+    let mut seen = steps(cluster, name, OwnStep::Inject, nodes).await?;
+    let groups: Vec<Vec<NodeId>> = match cluster.system.own_restart(name) {
+        Some(OwnRestart::Roles(roles)) => {
+            roles.into_iter().filter(|role| nodes.iter().any(|node| role.contains(node))).collect()
+        }
+        Some(_) => nodes.iter().map(|node| vec![*node]).collect(),
+        None => Vec::new(),
+    };
+    for group in groups {
+        seen.extend(restart(cluster, name, &group).await?);
+    }
+    seen.extend(steps(cluster, name, OwnStep::Observe, nodes).await?);
+    Ok(seen)
+}
+
+/// Stops these nodes, and starts them as the fault says.
+async fn restart(cluster: &Arc<ClusterState>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
+    let healthy = cluster.members_where(|state: &ProcessState| state.runs() && !state.paused);
+    // Otherwise this would end another fault.
+    if let Some(node) = nodes.iter().find(|node| !healthy.contains(node)) {
+        return Err(format!("{node} was not restarted, because it is down or paused"));
+    }
+    let is_rolling = cluster.system.own_restart(name) == Some(OwnRestart::Rolling);
+    // A node that ignores SIGTERM is killed. One that does not exit fails to start.
+    let _stopped =
+        if is_rolling { processes::terminate(cluster, nodes) } else { processes::kill(cluster, nodes) }.await;
+    let changed = steps(cluster, name, OwnStep::Reconfigure, nodes).await;
+    match processes::start(cluster, nodes).await.await {
+        Injection::Installed(started) => Ok([changed?, vec![started.0]].concat()),
+        Injection::Skipped(why) | Injection::Doubtful(why) => Err(why),
+    }
+}
+
+/// Takes one step on each node. Returns what they show.
+async fn steps(
+    cluster: &ClusterState,
+    name: &str,
+    step: OwnStep,
+    nodes: &[NodeId],
+) -> Result<Vec<String>, String> {
+    let mut seen = Vec::new();
+    for node in nodes {
+        let shown =
+            cluster.system.own_step(name, step, *node).await.map_err(|why| format!("{node}: {why}"))?;
+        seen.extend((!shown.is_empty()).then(|| format!("{node}: {shown}")));
+    }
+    Ok(seen)
+}

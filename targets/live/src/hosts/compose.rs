@@ -1,0 +1,51 @@
+//! Runs the services of a Compose file as a project of the run. From then on they are treated like existing containers.
+
+use super::external::ExternalContainers;
+use super::{Hosts, Platform, runtime};
+use crate::docker::{Engine, Project, ServiceNode};
+use cluster::{Framing, HarnessError};
+use history::{FaultKind, NodeId, Rng};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Runtime;
+
+/// Creates the containers of a Compose file, with empty volumes, and removes them at the end. Needs root, and a container engine
+/// with Compose on this machine.
+#[derive(Debug, Clone)]
+pub struct ComposePlatform {
+    /// The container engine's command, such as `docker`.
+    pub command: String,
+    /// The Compose file.
+    pub file: PathBuf,
+    /// The service of each node. Other services run without faults.
+    pub nodes: Vec<ServiceNode>,
+    /// How long services may take to become ready.
+    pub start_timeout: Duration,
+}
+
+impl Platform for ComposePlatform {
+    fn set_up(
+        &self,
+        nodes: &[NodeId],
+        _: Framing,
+        rng: &Rng,
+    ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
+        let failed = |why| HarnessError::new(format!("start the services of {}", self.file.display()), why);
+        let engine = Engine::new(&self.command);
+        engine.check_support().map_err(failed)?;
+        let services = nodes.iter().copied().zip(self.nodes.iter().cloned()).collect();
+        let project =
+            Project::up(engine.clone(), &self.file, services, self.start_timeout).map_err(failed)?;
+        let containers = ExternalContainers::find(engine, nodes, (&project.containers(), Vec::new()), rng)?;
+        Ok((runtime()?, Arc::new(containers.of_project(project))))
+    }
+
+    fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
+        match kind {
+            FaultKind::Partition | FaultKind::Packets => linux::net::check_input_filter(),
+            FaultKind::Kill | FaultKind::Pause | FaultKind::Pressure => Ok(()),
+            _ => Err("the disks, clocks and members of a Compose file are out of reach: describe its services as [[process]]".to_owned()),
+        }
+    }
+}
