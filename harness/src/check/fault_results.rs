@@ -64,7 +64,19 @@ pub fn counts(fault_attempts: &[FaultAttempt]) -> BTreeMap<FaultKind, FaultCount
     counts
 }
 
+/// Like [`counts`], but each fault of a definition is counted under its own name.
+pub(crate) fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCounts)> {
+    let mut labelled: BTreeMap<(FaultKind, &str), Vec<FaultAttempt>> = BTreeMap::new();
+    attempts.iter().for_each(|it| labelled.entry((it.kind, it.label())).or_default().push(it.clone()));
+    labelled.into_iter().map(|((kind, label), attempts)| (label, counts(&attempts)[&kind])).collect()
+}
+
 impl FaultAttempt {
+    /// Returns [`history::Fault::label`], with which the words of such a fault begin: this struct can get no further field.
+    pub(crate) fn label(&self) -> &str {
+        self.fault.split(' ').next().filter(|_| self.kind == FaultKind::Damage).unwrap_or(self.kind.name())
+    }
+
     /// Returns `None` if the history has no result for the fault.
     fn of(span: &FaultSpan<'_>, entries: &[TimedEvent]) -> Option<FaultAttempt> {
         let (index, result) = span.result?;

@@ -4,7 +4,7 @@ use crate::cli::args::{InitArgs, ShowArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::spec::command::quote_for_shell;
-use crate::spec::suggest;
+use crate::spec::{EngineOptions, Target, compose, suggest};
 use cluster::HarnessError;
 use std::fs;
 use std::io::Write;
@@ -24,11 +24,14 @@ const SHOP: [(&str, &str); 2] = [
     ("shop.py", include_str!("../../../targets/systems/examples/shop/shop.py")),
 ];
 
+/// The name of the definition that is written for a Compose file.
+const COMPOSED: &str = "tribunal.toml";
+
 /// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
 pub fn show(args: &ShowArgs) -> Exit {
     let name = &args.system;
     let known = || SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name);
-    let why = match systems::find(name) {
+    let why = match compose::find(name, &Target::Auto) {
         Ok(SystemSpec::Defined(definition)) => {
             terminal::print(&definition.source);
             return Exit::Valid;
@@ -64,6 +67,29 @@ pub fn init(args: &InitArgs, name: &str) -> Exit {
         }
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
+}
+
+/// Writes the definition of a Compose file into a directory. Returns `Exit::Usage` if that fails, otherwise `Exit::Valid`.
+pub fn init_for_compose(args: &InitArgs, file: &Path) -> Exit {
+    let written = compose::Outline::of(file, &EngineOptions::default().command).and_then(|outline| {
+        let served =
+            outline.services.iter().find_map(|service| Some((&*service.name, *service.ports.first()?)));
+        let (role, port) = served.unwrap_or(("SERVICE", 8080));
+        let rest = include_str!("../../../targets/systems/examples/compose.txt");
+        let rest = rest.replace("SERVICE", role).replace("PORT", &port.to_string());
+        write(
+            &args.directory,
+            &[(COMPOSED, &(outline.text(args.directory.canonicalize().ok().as_deref()) + &rest))],
+        )
+    });
+    if let Err(error) = written {
+        return terminal::fail(&error, Exit::Usage);
+    }
+    let path = quote_for_shell(&[args.directory.join(COMPOSED).display().to_string()]);
+    terminal::print(&format!(
+        "wrote {path}; its comments show what you can add\n\nRun your test suite under faults:\n\n  tribunal test {path} -- pytest\n"
+    ));
+    Exit::Valid
 }
 
 fn write(directory: &Path, files: &[(&str, &str)]) -> Result<(), HarnessError> {

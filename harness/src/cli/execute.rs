@@ -24,8 +24,9 @@ pub fn execute(arguments: &[OsString]) -> Option<Exit> {
         return Some(test::record(spec));
     }
     terminal::use_json();
-    let prepared =
-        spec.and_then(|spec| Test::from(TestSpec { on: spec.on.clone().resolve()?.0, ..spec }).prepare());
+    let prepared = spec.and_then(|spec| {
+        Test::from(TestSpec { on: spec.on.clone().resolve_for(&spec.system)?.0, ..spec }).prepare()
+    });
     Some(match prepared.map(|prepared| test::run(prepared, None, true)) {
         Err(error) => terminal::fail(&error, Exit::Usage),
         Ok(Err(error)) => terminal::fail(&error, signals::exit_after_error()),

@@ -90,7 +90,8 @@ fn defined(system: systems::Definition) -> (String, String) {
         system.guarantees.workloads.iter().map(|(workload, level)| format!("{workload}: {level}"));
     let guarantees: Vec<String> = guarantees.collect();
     let faults = under(&system.guarantees.faults.join(", "));
-    let about = format!("{}; documented guarantees: {}, {faults}", system.about, guarantees.join(", "));
+    let claims = if guarantees.is_empty() { "its checks".to_owned() } else { guarantees.join(", ") };
+    let about = format!("{}; documented guarantees: {claims}, {faults}", system.about);
     (system.name, about)
 }
 

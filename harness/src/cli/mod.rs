@@ -20,8 +20,10 @@ mod sweep;
 mod system_check;
 mod terminal;
 mod test;
+mod up;
 
 use crate::run::{program, warden};
+use args::mapping::Parsed;
 use args::{Command, WardenArgs, mapping, typed};
 use exit::Exit;
 use live::warden::WatchedRun;
@@ -33,7 +35,7 @@ pub fn main() -> ExitCode {
     if let Some(exit) = execute::execute(&std::env::args_os().collect::<Vec<_>>()) {
         return exit.into();
     }
-    let (args, mapping, matches) = match mapping::parse(typed::normalized(std::env::args_os())) {
+    let (parsed, matches) = match mapping::parse(typed::normalized(std::env::args_os())) {
         Ok(parsed) => parsed,
         Err(error) => {
             let usage = error.use_stderr();
@@ -44,6 +46,11 @@ pub fn main() -> ExitCode {
     if mapping::wants_json(&matches) {
         terminal::use_json();
     }
+    let (args, mapping) = match parsed {
+        Parsed::Known(args, mapping) => (*args, mapping),
+        Parsed::Up(options) => return up::up(*options, mapping::suite_of(&matches)).into(),
+        Parsed::Fault(options) => return up::fault(&options).into(),
+    };
     match args.command {
         Command::Test(options) => test::test(*options, mapping::suite_of(&matches)).into(),
         Command::Record(options) => test::record(options.spec()).into(),
@@ -51,7 +58,10 @@ pub fn main() -> ExitCode {
         Command::Check(options) => check::check(&options, &mapping, args::is_trusted(&matches)).into(),
         Command::Bench(options) => bench::bench(&options).into(),
         Command::List(options) => list::list(&options).into(),
-        Command::Init(options) => definitions::init(&options, mapping::example_of(&matches)).into(),
+        Command::Init(options) => match mapping::compose_of(&matches) {
+            Some(file) => definitions::init_for_compose(&options, file).into(),
+            None => definitions::init(&options, mapping::example_of(&matches)).into(),
+        },
         Command::Show(options) => definitions::show(&options).into(),
         Command::Doctor(options) => warden::watching(|| doctor::doctor(&options)).into(),
         Command::Runs(options) => runs::runs(&options).into(),

@@ -63,6 +63,12 @@ fn run(mut search: Search) -> Result<Exit, HarnessError> {
     };
     let seconds = begun.elapsed().as_secs_f64();
     terminal::print(&format!("left after {} runs in {seconds:.0} s{done}: {}\n", search.runs, search.best));
+    if let Some((shown, runs)) = search.confirm() {
+        progress::show("");
+        let advice =
+            if shown == 0 { "; it depends on timing, so keep the original run, or use --on vm" } else { "" };
+        terminal::print(&format!("repeated: the anomaly in {shown} of {runs} runs{advice}\n"));
+    }
     publish(search)
 }
 

@@ -1,26 +1,31 @@
 //! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
 
-use crate::check::rules::live::LiveChecks;
+use crate::check::analyze::DEFAULT_MEMORY_LIMIT;
+use crate::check::rules::{conclude, live::LiveChecks};
 use crate::cli::args::target_options;
 use crate::cli::args::{DoctorArgs, Target};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::run::deployment::Deployment;
 use crate::spec::faults;
-use crate::spec::guarantees;
+use crate::spec::guarantees::{self, Guarantee};
 use crate::spec::passwords;
-use crate::spec::rules::{Method, Rules, When};
-use crate::spec::setup;
+use crate::spec::rules::{Check, Method, Rules, When};
+use crate::spec::{self, compose, setup};
+use crate::store::run_directory::{CHECKS_FILE, RunDirectory};
+use checkers::{Budget, Verdict};
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{
-    Call, Event, Fault, FaultKind, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng, Value,
+    Call, Event, Fault, FaultKind, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng,
+    Time, Value,
 };
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
-use systems::SystemSpec;
+use systems::drivers::RunFacts;
+use systems::{Definition, SystemSpec};
 use workloads::own::OwnWorkload;
 use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
@@ -32,6 +37,8 @@ const NEVER_WRITTEN: Value = Value(9);
 const OWN_OPERATIONS: u64 = 200;
 /// How long a membership change may take.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The same for a fault of the definition, each step of which has its own limit.
+const OWN_FAULT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Starts a cluster of the system, lets one client execute the operations of each documented workload, and prints what
 /// works. At the first step that fails, prints the reason and returns `Exit::Unknown`.
@@ -43,7 +50,7 @@ pub fn check(name: &str, args: &DoctorArgs) -> Exit {
 }
 
 fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
-    let mut system = systems::find(name)?;
+    let mut system = compose::find(name, &spec::Target::Docker(args.engine.options()))?;
     // As in a repeated run. Client programs have no options.
     if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())
         && let Ok(password) = passwords::client_option("password=…")
@@ -62,7 +69,7 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
             HarnessError::new("use --on vm", why).advise("Use --on netns, which runs the same programs.")
         );
     }
-    let (target, _) = target_options::resolve(args.on.unwrap_or(Target::Auto))?;
+    let (target, _) = target_options::resolve_for(args.on.unwrap_or(Target::Auto), name)?;
     let engine = target_options::with_compose_containers(args.engine.clone())?;
     let nodes = match engine.containers.is_empty() {
         true => args.nodes.unwrap_or(definition.nodes),
@@ -78,40 +85,69 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
     let directory =
         tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
     let on = target.with_options(&engine, &args.ssh, None);
-    let deployment = Deployment::new(on, system.clone(), nodes, spares, directory.path().to_owned());
+    let rules = Rules::of(definition).unwrap_or_default();
+    let first =
+        rules.workloads.keys().next().map(String::as_str).or(guarantees.first().map(|(it, _)| it.name));
+    let run = RunFacts { workload: first.map(str::to_owned), seed: Some(1) };
+    let deployment =
+        Deployment { run, ..Deployment::new(on, system.clone(), nodes, spares, directory.path().to_owned()) };
     let mut cluster = deployment.prepare()?;
     faults::check_leader(&system, &faults::tolerated_faults(&system, &cluster.abilities())?)?;
     step("definition", "valid");
     let begin = Instant::now();
     cluster.expect_clients(1);
     cluster.start()?;
-    let nodes = cluster.nodes();
     let seconds = begin.elapsed().as_secs_f64();
-    step("cluster", &format!("{} nodes on {} after {seconds:.1} s", nodes.len(), target.name()));
-    let rules = Rules::of(definition).unwrap_or_default();
-    let unstopped = AtomicBool::new(false);
-    drop(LiveChecks::start(
-        &rules.checks,
+    step("cluster", &format!("{} nodes on {} after {seconds:.1} s", cluster.nodes().len(), target.name()));
+    try_workloads(
+        cluster.as_mut(),
         definition,
-        cluster.as_ref(),
-        directory.path(),
-        (&Arc::default(), &unstopped),
-    )?);
-    for check in rules
-        .checks
-        .iter()
-        .filter(|check| check.is_live() && !matches!(check.method, Method::Output(When::Eventually, _)))
+        &guarantees,
+        &RunDirectory { path: directory.path().to_owned() },
+    )?;
+    change_members(cluster.as_mut())?;
+    try_own_faults(cluster.as_mut(), &system)?;
+    cluster.stop()
+}
+
+/// Tries each workload. The checks are tried with the operations of the first workload of the definition.
+fn try_workloads(
+    cluster: &mut dyn Cluster,
+    definition: &Definition,
+    guarantees: &[Guarantee],
+    run: &RunDirectory,
+) -> Result<(), HarnessError> {
+    let (rules, unstopped) = (Rules::of(definition).unwrap_or_default(), AtomicBool::new(false));
+    let first = rules.workloads.iter().next();
+    let is_tried = |check: &Check| {
+        let has_operations = first.is_some_and(|(name, _)| check.applies_to(name));
+        let needs_none = check.is_live() && !matches!(check.method, Method::Output(When::Eventually, _));
+        (has_operations || needs_none) && check.method != Method::Assertions
+    };
+    let (checks, untried): (Vec<Check>, Vec<Check>) = rules.checks.iter().cloned().partition(is_tried);
+    let live = LiveChecks::start(&checks, definition, cluster, &run.path, (&Arc::default(), &unstopped))?;
+    let history =
+        first.map_or(Ok(History::new()), |(name, workload)| try_own_workload(cluster, name, workload))?;
+    run.write_json(CHECKS_FILE, &live.finish(&history, None, cluster, &unstopped))?;
+    let budget = Budget::new(CHANGE_TIMEOUT, DEFAULT_MEMORY_LIMIT);
+    for (check, report) in
+        checks.iter().zip(conclude(&checks, definition, run, &history, (&budget, &unstopped)))
     {
+        if report.verdict != Verdict::Valid {
+            return Err(HarnessError::new(
+                format!("use the check {:?} in {}", check.name, check.place),
+                report,
+            ));
+        }
         step("check", &format!("{}: holds", check.name));
     }
-    for (name, workload) in &rules.workloads {
-        try_own_workload(cluster.as_mut(), name, workload)?;
+    untried
+        .iter()
+        .for_each(|check| step("check", &format!("{}: not tried, because it needs a whole run", check.name)));
+    for (name, workload) in rules.workloads.iter().skip(1) {
+        try_own_workload(cluster, name, workload)?;
     }
-    for (key, (workload, _)) in (0..).map(Key).zip(guarantees) {
-        try_workload(cluster.as_mut(), workload, key)?;
-    }
-    change_members(cluster.as_mut())?;
-    cluster.stop()
+    (0..).map(Key).zip(guarantees).try_for_each(|(key, (workload, _))| try_workload(cluster, workload, key))
 }
 
 /// Executes each kind of operation of a workload on this key.
@@ -146,8 +182,12 @@ fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) ->
     Ok(())
 }
 
-/// Executes operations of a workload of the definition, one after the other, until each has succeeded.
-fn try_own_workload(cluster: &mut dyn Cluster, name: &str, own: &OwnWorkload) -> Result<(), HarnessError> {
+/// Executes operations of a workload of the definition, one after the other, until each has succeeded. Returns their history.
+fn try_own_workload(
+    cluster: &mut dyn Cluster,
+    name: &str,
+    own: &OwnWorkload,
+) -> Result<History, HarnessError> {
     let failed = |why: String| HarnessError::new(format!("execute the workload {name}"), why);
     let settings = Settings { ops: Some(OWN_OPERATIONS), ..Settings::default() };
     let workload = own.workload(name, &settings, &Rng::new(1)).map_err(failed)?;
@@ -155,9 +195,11 @@ fn try_own_workload(cluster: &mut dyn Cluster, name: &str, own: &OwnWorkload) ->
         (cluster.client_nodes(), ProcessId(0), [workload.main, workload.finale]);
     let mut untried: BTreeMap<String, String> =
         own.names().into_iter().map(|it| (it, "it was never drawn".to_owned())).collect();
+    let mut history = History::new();
     for phase in 0..generators.len() {
         let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
-        while !untried.is_empty()
+        // Checks may rely on the final operations.
+        while (phase > 0 || !untried.is_empty())
             && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
         {
             let (outcome, operation) =
@@ -171,12 +213,17 @@ fn try_own_workload(cluster: &mut dyn Cluster, name: &str, own: &OwnWorkload) ->
                 [Event::Invoke { process, node: nodes[0], call }, Event::Complete { process, outcome }]
             {
                 generators.iter_mut().for_each(|generator| generator.observe(&event));
+                let time = history
+                    .entries()
+                    .last()
+                    .map_or(cluster.now(), |last| cluster.now().max(Time(last.time.0 + 1)));
+                history.push(time, event).map_err(|error| failed(error.to_string()))?;
             }
         }
     }
     untried
         .pop_first()
-        .map_or(Ok(()), |(operation, why)| Err(failed(format!("no {operation} succeeded: {why}"))))
+        .map_or(Ok(history), |(operation, why)| Err(failed(format!("no {operation} succeeded: {why}"))))
 }
 
 /// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.
@@ -187,22 +234,50 @@ fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
     for (fault, doing) in
         [(join, format!("add {spare} to the cluster")), (restore, "restore the cluster's size".to_owned())]
     {
-        let change = fault.to_string();
-        cluster.inject(fault)?;
-        let until = cluster.now() + CHANGE_TIMEOUT;
-        let result = loop {
-            match cluster.next(until)? {
-                Some(ClusterEvent::Injected { result, .. }) => break result,
-                Some(_) => {}
-                None => return Err(HarnessError::new(doing, format!("no result within {CHANGE_TIMEOUT:?}"))),
-            }
-        };
-        match result {
-            Injection::Installed(evidence) => step("members", &format!("{change}: {}", evidence.0)),
-            other => return Err(HarnessError::new(doing, other)),
+        try_fault(cluster, ("members", doing), fault, CHANGE_TIMEOUT)?;
+    }
+    Ok(())
+}
+
+/// Injects and repairs each fault of the definition.
+fn try_own_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), HarnessError> {
+    for name in system.application().own.faults().into_keys() {
+        let failed = |why: String| HarnessError::new(format!("inject {name}"), why);
+        let specs = faults::parse_list(&name, system, &cluster.abilities()).map_err(failed)?;
+        faults::check_leader(system, &specs)?;
+        let (nodes, primaries, rng) = (cluster.nodes(), cluster.primaries(), &mut Rng::new(1));
+        let context =
+            nemesis::ResolveContext { nodes: &nodes, spares: &[], primaries: &primaries, subject: None };
+        for (_, fault) in nemesis::resolve(&specs[0].intent(rng), &context, rng).map_err(failed)? {
+            let repair = fault.repair();
+            try_fault(cluster, ("fault", format!("inject {name}")), fault, OWN_FAULT_TIMEOUT)?;
+            try_fault(cluster, ("fault", format!("repair {name}")), repair, OWN_FAULT_TIMEOUT)?;
         }
     }
     Ok(())
+}
+
+/// Injects a fault, which must be installed within `limit`. `doing` completes "cannot …".
+fn try_fault(
+    cluster: &mut dyn Cluster,
+    (name, doing): (&str, String),
+    fault: Fault,
+    limit: Duration,
+) -> Result<(), HarnessError> {
+    let change = fault.to_string();
+    cluster.inject(fault)?;
+    let until = cluster.now() + limit;
+    loop {
+        match cluster.next(until)? {
+            Some(ClusterEvent::Injected { result: Injection::Installed(evidence), .. }) => {
+                step(name, &format!("{change}: {}", evidence.0));
+                return Ok(());
+            }
+            Some(ClusterEvent::Injected { result, .. }) => return Err(HarnessError::new(doing, result)),
+            Some(_) => {}
+            None => return Err(HarnessError::new(doing, format!("no result within {limit:?}"))),
+        }
+    }
 }
 
 /// Executes an operation on the first node that accepts it. If none does, returns the last failure.

@@ -4,6 +4,7 @@ use super::args::{TestArgs, target_options};
 use super::exit::Exit;
 use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
+use crate::check::rules;
 use crate::report::text;
 use crate::run::{PreparedTest, RunResult, Test};
 use crate::spec::{TestSpec, command};
@@ -15,11 +16,11 @@ use serde_json::json;
 pub fn test(args: TestArgs, command: Vec<String>) -> Exit {
     terminal::start_logging();
     let (quiet, system) = (args.quiet, args.system.clone());
-    let prepared = target_options::resolve(args.on).and_then(|(on, why)| {
-        let (args, warnings) = target_options::without_ignored_options(TestArgs { on, ..args });
-        warnings.iter().for_each(|warning| terminal::warn(warning));
-        target_options::warn_without_effect(&args);
-        Ok((Test::from(TestSpec { command, ..args.spec()? }).prepare()?, why))
+    let prepared = spec_of(args).and_then(|(spec, why)| {
+        // Without a run there is no banner that gives the reason.
+        let explain =
+            |_: &HarnessError| why.iter().for_each(|why| terminal::warn(&format!("not on netns: {why}")));
+        Ok((Test::from(TestSpec { command, ..spec }).prepare().inspect_err(explain)?, why))
     });
     match prepared {
         Err(error) => github::fail(&system, &error, Exit::Usage),
@@ -28,6 +29,18 @@ pub fn test(args: TestArgs, command: Vec<String>) -> Exit {
             |run| publish(run, quiet),
         ),
     }
+}
+
+/// Returns the test that the arguments describe, with its target chosen, and why that is local processes.
+///
+/// # Errors
+/// If they are invalid.
+pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessError> {
+    let (on, why) = target_options::resolve_for(args.on, &args.system)?;
+    let (args, warnings) = target_options::without_ignored_options(TestArgs { on, ..args });
+    warnings.iter().for_each(|warning| terminal::warn(warning));
+    target_options::warn_without_effect(&args);
+    Ok((args.spec()?, why))
 }
 
 /// Runs a test inside a virtual machine. The host checks the history, so the exit code only says whether it was recorded.
@@ -63,7 +76,12 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
     terminal::data(|| {
         let (path, analysis) = (run.run_directory.path.display().to_string(), &run.analysis);
-        json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis})
+        let mut line = json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis});
+        let assertions = rules::assertions_held(&run.run_directory.path, run.file.nodes);
+        if !assertions.is_empty() {
+            line["assertions"] = json!(assertions);
+        }
+        line
     });
     let reproduce = format!("tribunal {}", command::quote_for_shell(&run.file.reproduce));
     github::publish(&run.file.title(), &run.analysis, Some(&reproduce));

@@ -1,6 +1,7 @@
 //! Says under which faults a verdict holds: those that took effect, not those that were wanted.
 
 use crate::check::analyze::Analysis;
+use crate::check::fault_results::counts_by_label;
 use crate::store::run_directory::TestFile;
 use checkers::Verdict;
 use history::FaultKind;
@@ -12,9 +13,9 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
     if analysis.verdict == Verdict::Invalid {
         return String::new();
     }
-    let installed = analysis.fault_counts.keys().copied().filter(|kind| is_installed(*kind, analysis));
+    let installed = counts_by_label(&analysis.faults).into_iter().filter(|(_, counts)| counts.installed > 0);
     let parts = [
-        (" under ", names(installed)),
+        (" under ", installed.map(|(label, _)| label).collect::<Vec<_>>().join(", ")),
         ("; without effect: ", names(without_effect(analysis, file))),
         ("; left out: ", names(file.left_out.keys().chain(file.missing.keys()).copied())),
     ];

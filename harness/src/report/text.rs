@@ -2,14 +2,14 @@
 
 use crate::check::analyze::Analysis;
 use crate::check::check_file::CheckedFile;
-use crate::check::fault_results::{FaultAttempt, FaultCounts};
+use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
 use crate::report::fault_coverage;
 use crate::report::results;
 use crate::spec::command;
 use crate::store::run_directory::TestFile;
 use checkers::{Anomaly, Report, Verdict};
+use history::EventNumber;
 use history::formats::Format;
-use history::{EventNumber, FaultKind};
 use std::fmt::Write as _;
 use std::io::{IsTerminal, stdout};
 use std::path::Path;
@@ -168,14 +168,14 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
 
 /// Adds the number of injected faults of each kind, and the doubtful ones with their evidence.
 fn fault_summary(page: &mut String, analysis: &Analysis) {
-    let line = |(kind, counts): (&FaultKind, &FaultCounts)| {
+    let line = |(kind, counts): (&str, FaultCounts)| {
         let named =
             [(counts.installed, "installed"), (counts.skipped, "skipped"), (counts.doubtful, "doubtful")];
         let named = named.iter().filter(|(count, _)| *count > 0);
         let parts: Vec<String> = named.map(|(count, what)| format!("{count} {what}")).collect();
         format!("{kind} {}", parts.join(", "))
     };
-    let kinds: Vec<String> = analysis.fault_counts.iter().map(line).collect();
+    let kinds: Vec<String> = counts_by_label(&analysis.faults).into_iter().map(line).collect();
     let kinds = if kinds.is_empty() { "none".to_owned() } else { kinds.join("; ") };
     let _ = writeln!(page, "faults:     {kinds}");
     let doubtful: Vec<&FaultAttempt> =

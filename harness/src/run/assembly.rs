@@ -2,6 +2,7 @@
 
 use super::Test;
 use super::branch_points::BranchPoints;
+use super::by_hand::ByHand;
 use super::deployment::Deployment;
 use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
@@ -20,7 +21,7 @@ use protocols::Bug;
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 use systems::SystemSpec;
 use systems::drivers::RunFacts;
@@ -66,6 +67,9 @@ pub struct Recording<'r> {
     pub stop_main: Option<Arc<AtomicBool>>,
     /// When the host copies the virtual machine in which this runs.
     pub copied_at: Option<Time>,
+    /// The number of test suites that have not ended once in the main phase.
+    pub jobs: Arc<AtomicUsize>,
+    pub by_hand: Option<ByHand>,
 }
 
 /// The result of a simulated run that left no files.
@@ -117,7 +121,7 @@ impl Assembly {
                 setup::workload(&spec, &system, rng.split("workload")).map(|(it, level)| (it, Some(level)))?
             }
         };
-        let spares = setup::spares(&spec, nodes)?;
+        let spares = setup::spares(&spec, &system, nodes)?;
         let workload = match &spec.operations {
             Some(given) => {
                 Operations::of_input(given, concurrency, nodes + spares)?.replace_generators(workload)
@@ -126,10 +130,12 @@ impl Assembly {
         };
         let rules = Rules::of_system(&system).unwrap_or_default();
         let own = rules.workload(workload.name).map(|(_, own)| own.names());
-        let checks = rules.checks_of(&spec, workload.name);
+        let mut checks = rules.checks_of(&spec, workload.name);
+        checks.retain(|check| test.only_check.as_ref().is_none_or(|name| *name == check.name));
         let application = ApplicationFacts {
             nodes: system.application().roles.names(),
             checks: checks.iter().map(|check| check.name.clone()).collect(),
+            faults: Vec::new(),
             operations: own
                 .or_else(|| (workload.name == NONE).then(Vec::new))
                 .filter(|_| test.workload.is_none()),
@@ -216,15 +222,27 @@ impl Assembly {
         recording: Recording<'_>,
         stop: &AtomicBool,
     ) -> Result<EndReason, HarnessError> {
-        let Recording { sink, history, directory, observer, on_progress, stop_main, copied_at } = recording;
+        let Recording {
+            sink,
+            history,
+            directory,
+            observer,
+            on_progress,
+            stop_main,
+            copied_at,
+            jobs,
+            by_hand,
+        } = recording;
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
         // Virtual time costs next to nothing.
         let patience = if spec.on.is_sim() { 10 } else { 1 };
+        let start_seconds =
+            if let SystemSpec::Defined(it) = &self.system { it.cluster.start_seconds } else { None };
         let config = RunConfig {
             concurrency: self.concurrency,
             time: spec.time_limit,
             timeout: spec.timeout(),
-            heal: patience * Duration::from_secs(15),
+            heal: (patience * Duration::from_secs(15)).max(Duration::from_secs(start_seconds.unwrap_or(0))),
             finale: patience * Duration::from_secs(60),
             healing: !spec.no_heal,
         };
@@ -251,7 +269,7 @@ impl Assembly {
         if let Some(observer) = observer {
             run = run.observed_by(observer);
         }
-        let run = run.balanced(self.system.application().balance);
+        let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
         extension.zip(directory).map_or(Ok(()), |(extension, directory)| extension.save(directory))?;
         Ok(summary.end_reason)
@@ -307,6 +325,8 @@ impl Assembly {
             on_progress: &mut |_, _| {},
             stop_main: None,
             copied_at: None,
+            jobs: Arc::default(),
+            by_hand: None,
         };
         let end = self.execute(&mut deployed, recording, stop)?;
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };

@@ -2,10 +2,13 @@
 
 use super::own_client::{Connect, WithOwnClient};
 use super::program;
-use crate::spec::{SimOptions, Target};
+use crate::spec::{SimOptions, Target, compose};
 use cluster::{Abilities, Cluster, HarnessError, System};
-use history::{CallKind, Rng};
-use live::{DockerOptions, DockerPlatform, LiveCluster, LocalCluster, NetnsCluster, Platform};
+use history::{CallKind, NodeId, Rng};
+use live::{
+    ComposePlatform, DockerOptions, DockerPlatform, LiveCluster, LocalCluster, NetnsCluster, Platform,
+    ServiceNode,
+};
 use protocols::catalog::{self, Visitor};
 use protocols::{Bug, Compaction, Options, Protocol};
 use sim::Simulation;
@@ -84,7 +87,11 @@ impl Deployment {
         let refused = |why: &str| Err(HarnessError::new(format!("use --on {}", self.target.name()), why));
         let uses_systemd =
             matches!(&self.system, SystemSpec::Defined(definition) if definition.uses_systemd());
+        compose::check_target(&self.system, &self.target)?;
         match &self.target {
+            Target::Docker(engine) if self.system.application().compose.is_some() => {
+                self.composed(&engine.command)
+            }
             Target::Sim(_) | Target::Vm(_) if self.client.is_some() => {
                 refused("a client of your own runs in this process, so it needs real nodes on another target")
             }
@@ -125,6 +132,33 @@ impl Deployment {
         })
     }
 
+    /// The services of a Compose file, in the engine with this command.
+    fn composed(&self, command: &str) -> Result<Box<dyn Cluster>, HarnessError> {
+        let application = self.system.application();
+        let port = if let SystemSpec::Defined(it) = &self.system {
+            it.ports().get(&it.client.port).copied()
+        } else {
+            None
+        };
+        let node = |node: NodeId| ServiceNode {
+            service: application.roles.of(node).unwrap_or_default().to_owned(),
+            client_port: port.filter(|_| application.serves_clients(node)),
+        };
+        let (nodes, file) =
+            (NodeId::all(self.nodes).into_iter().map(node).collect(), application.compose.clone());
+        self.real(program::find()?, |system, count, home, seed| {
+            let (command, file, start_timeout) =
+                (command.to_owned(), file.unwrap_or_default(), system.start_timeout());
+            LiveCluster::with_platform(
+                ComposePlatform { command, file, nodes, start_timeout },
+                system,
+                count,
+                home,
+                seed,
+            )
+        })
+    }
+
     /// Processes on the user's hosts, to which the program is copied.
     #[cfg(feature = "ssh")]
     fn remote(&self, hosts: &crate::spec::HostOptions) -> Result<Box<dyn Cluster>, HarnessError> {
@@ -148,7 +182,7 @@ impl Deployment {
         program: PathBuf,
         create: impl FnOnce(Arc<dyn System>, u16, PathBuf, u64) -> LiveCluster<G>,
     ) -> Result<Box<dyn Cluster>, HarnessError> {
-        let is_external = !self.target.containers().is_empty();
+        let is_external = !self.target.containers().is_empty() || self.system.application().compose.is_some();
         let inner = match &self.system {
             SystemSpec::Defined(definition) => Arc::new(
                 DefinedSystem::for_run(Arc::clone(definition), program, &self.run)?.external(is_external),

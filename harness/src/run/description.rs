@@ -3,7 +3,7 @@
 use super::PreparedTest;
 use super::assembly::Assembly;
 use crate::spec::{Faults, SimOptions, Target, TestSpec, command, passwords};
-use crate::store::run_directory::{Host, TestFile};
+use crate::store::run_directory::{ApplicationFacts, Host, TestFile};
 use crate::store::seal;
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +33,10 @@ impl PreparedTest {
             reproduce,
             spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
             given: Some(self.assembly.given.clone()),
-            application: self.assembly.application.clone(),
+            application: ApplicationFacts {
+                faults: if faults.optional { Vec::new() } else { faults.own.clone() },
+                ..self.assembly.application.clone()
+            },
             started: self.started.clone(),
             system: system.name().to_owned(),
             target: spec.on.name().to_owned(),

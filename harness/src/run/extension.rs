@@ -4,11 +4,11 @@
 //! and no operation may succeed. The system is not to blame for that. So all faults are repaired, and those that never took
 //! effect are planned again, alone and for longer each time.
 
-use crate::check::tally::Tally;
 use crate::store::run_directory::RunDirectory;
 use cluster::HarnessError;
-use history::{FaultKind, History, Phase, Rng, Time};
-use nemesis::{Intent, NemesisSpec, Plan, PlanStep};
+use history::{History, Phase, Rng, Time};
+use nemesis::{FaultSpec, NemesisSpec, Plan, PlanStep};
+use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
@@ -32,31 +32,47 @@ impl Extension {
         Extension { specs, reports_leader, rng, rounds: 0, steps: Vec::new() }
     }
 
-    /// Returns whether another round should follow. `is_starved` is whether too few operations have succeeded.
-    pub fn is_needed(&self, tally: &Tally, is_starved: bool) -> bool {
-        let lacks_fault = self.specs.fault_specs.iter().any(|fault| !is_installed(fault.kind, tally));
-        // Without faults, more time would not change why operations fail.
-        self.rounds < INTERVALS.len() && (lacks_fault || is_starved && !tally.faults.is_empty())
+    /// Returns whether another round should follow. `installed` has the labels of the faults that took effect, and `is_starved` is
+    /// whether too few operations have succeeded under them.
+    pub fn is_needed(&self, installed: &BTreeSet<String>, is_starved: bool) -> bool {
+        let lacks_fault = self.specs.fault_specs.iter().any(|fault| !is_installed(fault, installed));
+        self.rounds < INTERVALS.len() && (lacks_fault || is_starved)
     }
 
     /// Returns the repairs with which a round begins. `at` is the time since the beginning of the main phase.
     pub fn repairs(&mut self, at: Time) -> Plan {
-        let kinds = self.specs.kinds().into_iter();
-        self.add(Plan(kinds.map(|kind| PlanStep::at(at, Intent::Repair(kind))).collect()))
+        let mut specs: Vec<&FaultSpec> = self.specs.fault_specs.iter().collect();
+        specs.sort_by_key(|spec| (spec.kind, spec.own_name()));
+        let mut repairs: Vec<PlanStep> =
+            specs.into_iter().map(|spec| PlanStep::at(at, spec.repair())).collect();
+        repairs.dedup();
+        self.add(Plan(repairs))
+    }
+
+    /// Returns all faults again, for `duration` from the time `at` on, because a job has not ended yet.
+    pub fn repetition(&mut self, at: Time, duration: Duration) -> Plan {
+        let specs = NemesisSpec { start: Duration::ZERO, ..self.specs.clone() };
+        self.draw(&specs, at, duration, &format!("repetition at {}", self.steps.len()))
     }
 
     /// Returns the faults of a round from the time `at` on, and its duration. There are none if only successes are lacking.
-    pub fn faults(&mut self, at: Time, tally: &Tally) -> (Plan, Duration) {
+    pub fn faults(&mut self, at: Time, installed: &BTreeSet<String>) -> (Plan, Duration) {
         let interval = INTERVALS[self.rounds];
         self.rounds += 1;
         let mut lacking = self.specs.fault_specs.clone();
-        lacking.retain(|fault| !is_installed(fault.kind, tally));
+        // A fault of the user may be what sets off a trigger.
+        let waits = lacking.iter().any(|fault| fault.when.is_some() && !is_installed(fault, installed));
+        lacking.retain(|fault| !is_installed(fault, installed) || waits && fault.own_name().is_some());
         // The planner needs that long for each of them.
         let duration = interval.mul_f64(1.5 * lacking.len() as f64 + 1.0);
         let specs = NemesisSpec { lasting: self.specs.lasting, ..NemesisSpec::new(lacking, interval) };
-        let mut plan = nemesis::plan(&specs, duration, self.rng.split(&format!("round {}", self.rounds)));
+        (self.draw(&specs, at, duration, &format!("round {}", self.rounds)), duration)
+    }
+
+    fn draw(&mut self, specs: &NemesisSpec, at: Time, duration: Duration, stream: &str) -> Plan {
+        let mut plan = nemesis::plan(specs, duration, self.rng.split(stream));
         plan.0.iter_mut().for_each(|step| step.at = Time(at.0 + step.at.0));
-        (self.add(if self.reports_leader { plan } else { plan.without_leaders() }), duration)
+        self.add(if self.reports_leader { plan } else { plan.without_leaders() })
     }
 
     fn add(&mut self, plan: Plan) -> Plan {
@@ -81,8 +97,8 @@ impl Extension {
     }
 }
 
-fn is_installed(kind: FaultKind, tally: &Tally) -> bool {
-    tally.faults.get(&kind).is_some_and(|[installed, ..]| *installed > 0)
+fn is_installed(fault: &FaultSpec, installed: &BTreeSet<String>) -> bool {
+    installed.contains(fault.own_name().as_deref().unwrap_or(fault.kind.name()))
 }
 
 /// Returns the time limit with which a recorded run is repeated: the given one, or more if its main phase was extended.

@@ -7,6 +7,7 @@
 
 use crate::check::tally::Tally;
 use crate::run::branch_points::BranchPoints;
+use crate::run::by_hand::ByHand;
 use crate::run::extension::Extension;
 use crate::store::observations::Observer;
 use cluster::{Cluster, ClusterEvent, HarnessError};
@@ -19,7 +20,7 @@ use nemesis::{ClusterView, NemesisAction, Plan, PlanExecutor};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use systems::Balance;
 use workloads::{Context, GeneratorStep, Workload};
@@ -88,11 +89,17 @@ pub struct Run<'r, W: Write> {
     tally: Tally,
     actions: Vec<Action>,
     injecting: usize,
-    injected_kinds: BTreeSet<FaultKind>,
+    /// The repair of each kind of fault that was injected.
+    repairs: BTreeMap<(FaultKind, String), Fault>,
+    /// The labels of the faults that took effect.
+    installed: BTreeSet<String>,
     violated: bool,
     observer: Option<&'r mut Observer>,
     branch_points: Option<BranchPoints>,
     extension: Option<&'r mut Extension>,
+    /// The number of test suites that have not ended once in the main phase.
+    jobs: Arc<AtomicUsize>,
+    by_hand: Option<ByHand>,
     /// For each kind of call that has completed, whether one has succeeded.
     succeeded: BTreeMap<CallKind, bool>,
     /// The faults that the cluster has skipped since the plan was last followed.
@@ -118,6 +125,8 @@ enum Action {
 
 /// The longest wait between two checks of the stop flag.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The shortest time for which faults are planned again while a job runs.
+const SHORTEST_REPETITION: Duration = Duration::from_secs(30);
 /// The longest wait between two checks of the events that trigger a fault.
 const TRIGGER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -157,7 +166,10 @@ impl<'r, W: Write> Run<'r, W> {
             tally: Tally::default(),
             actions: Vec::new(),
             injecting: 0,
-            injected_kinds: BTreeSet::new(),
+            repairs: BTreeMap::new(),
+            jobs: Arc::default(),
+            by_hand: None,
+            installed: BTreeSet::new(),
             violated: false,
             observer: None,
             branch_points: None,
@@ -196,6 +208,11 @@ impl<'r, W: Write> Run<'r, W> {
         self
     }
 
+    /// Makes the main phase go on while `jobs` is not zero, and take the faults of `by_hand`.
+    pub(super) fn following(self, jobs: Arc<AtomicUsize>, by_hand: Option<ByHand>) -> Run<'r, W> {
+        Run { jobs, by_hand, ..self }
+    }
+
     /// Sets how clients choose the node for an operation.
     pub(crate) fn balanced(mut self, balance: Balance) -> Run<'r, W> {
         self.balance.0 = balance;
@@ -232,6 +249,10 @@ impl<'r, W: Write> Run<'r, W> {
         self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
         self.extend_main(&mut executor)?;
         self.check_branches()?;
+        if self.by_hand.take().is_some() {
+            // Ctrl-C is how this phase ends.
+            self.stop.store(false, Ordering::Relaxed);
+        }
         self.record_usage();
         executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
         self.cluster.await_messages(Vec::new());
@@ -260,7 +281,19 @@ impl<'r, W: Write> Run<'r, W> {
         let Some(extension) = self.extension.take() else { return Ok(()) };
         let begin = executor.start_time();
         let elapsed = |run: &Self| Time::ZERO + run.cluster.now().since(begin);
-        while self.goes_on(Phase::Main) && extension.is_needed(&self.tally, self.is_starved()) {
+        let has_job = |run: &Self| run.goes_on(Phase::Main) && run.jobs.load(Ordering::Relaxed) > 0;
+        // Faults may come faster than a job recovers from them, so each repetition begins with a longer pause.
+        let (duration, mut pause) = (self.config.time.max(SHORTEST_REPETITION), Duration::ZERO);
+        while has_job(self) {
+            let (at, end) = (elapsed(self), self.cluster.now() + pause + duration);
+            executor.append(extension.repairs(at));
+            executor.append(extension.repetition(at + pause, duration));
+            pause += SHORTEST_REPETITION;
+            while has_job(self) && self.cluster.now() < end {
+                self.run_phase(Phase::Main, Some(executor), end.min(self.cluster.now() + POLL_INTERVAL))?;
+            }
+        }
+        while self.goes_on(Phase::Main) && extension.is_needed(&self.installed, self.is_starved()) {
             executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
             executor.append(extension.repairs(elapsed(self)));
             let limit = self.cluster.now() + self.config.heal;
@@ -272,8 +305,8 @@ impl<'r, W: Write> Run<'r, W> {
                 }
             }
             // The result of the last fault may have arrived meanwhile.
-            if extension.is_needed(&self.tally, self.is_starved()) {
-                let (plan, duration) = extension.faults(elapsed(self), &self.tally);
+            if extension.is_needed(&self.installed, self.is_starved()) {
+                let (plan, duration) = extension.faults(elapsed(self), &self.installed);
                 executor.append(plan);
                 self.run_phase(Phase::Main, Some(executor), self.cluster.now() + duration)?;
             }
@@ -281,10 +314,11 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Returns whether too few operations have succeeded for a valid verdict.
+    /// Returns whether too few operations have succeeded for a valid verdict. Without faults, more time would not change that.
     fn is_starved(&self) -> bool {
-        self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64 && self.workload.name != workloads::own::NONE
-            || self.succeeded.values().any(|succeeded| !succeeded)
+        let has_few = self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
+            && self.workload.name != workloads::own::NONE;
+        !self.tally.faults.is_empty() && (has_few || self.succeeded.values().any(|succeeded| !succeeded))
     }
 
     fn is_leaderless(&self) -> bool {
@@ -348,6 +382,11 @@ impl<'r, W: Write> Run<'r, W> {
     /// Records the faults that are due. Returns when the next ones may be.
     fn inject_due_faults(&mut self, executor: &mut PlanExecutor) -> Result<Time, HarnessError> {
         let now = self.cluster.now();
+        if let Some(by_hand) = &mut self.by_hand {
+            executor.append(
+                by_hand.next_request(Time::ZERO + now.since(executor.start_time()), self.repairs.values()),
+            );
+        }
         self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
         if executor.is_waiting() || executor.next_due() <= now {
             let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
@@ -418,7 +457,7 @@ impl<'r, W: Write> Run<'r, W> {
 
     fn inject_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
         self.record(Event::Inject(Box::new(fault.clone())))?;
-        self.injected_kinds.insert(fault.kind());
+        self.repairs.insert((fault.kind(), fault.label().to_owned()), fault.repair());
         if let Fault::Sicken { nodes, .. } = &fault {
             self.faulty_disks.extend(nodes);
         }
@@ -434,7 +473,7 @@ impl<'r, W: Write> Run<'r, W> {
         let recorded = done.is_ok();
         for action in self.actions.drain(..) {
             let result = match action {
-                Action::Fault(fault) if recorded || matches!(fault, Fault::Repair { .. }) => {
+                Action::Fault(fault) if recorded || fault == fault.repair() => {
                     let requested = self.cluster.inject(fault);
                     self.injecting -= usize::from(requested.is_err());
                     requested
@@ -472,6 +511,9 @@ impl<'r, W: Write> Run<'r, W> {
                 self.nodes = self.cluster.client_nodes();
                 if matches!(result, Injection::Skipped(_)) {
                     self.skipped.push(fault.clone());
+                }
+                if matches!(result, Injection::Installed(_)) && !fault.is_repair() {
+                    self.installed.insert(fault.label().to_owned());
                 }
                 self.record(Event::Injected { fault: Box::new(fault), result: Box::new(result) })
             }
@@ -512,8 +554,8 @@ impl<'r, W: Write> Run<'r, W> {
     /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has one.
     fn heal(&mut self) -> Result<(), HarnessError> {
         self.is_healed = true;
-        for kind in self.injected_kinds.clone() {
-            self.inject_fault(Fault::Repair { kind })?;
+        for repair in self.repairs.clone().into_values() {
+            self.inject_fault(repair)?;
         }
         let executed = self.execute_actions();
         let limit = self.cluster.now() + self.config.heal;
@@ -542,8 +584,8 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn is_main_stopped(&self, phase: Phase) -> bool {
-        phase == Phase::Main
-            && self.stop_main.as_ref().is_some_and(|stop_main| stop_main.load(Ordering::Relaxed))
+        let is_stopped = self.stop_main.as_ref().is_some_and(|stop_main| stop_main.load(Ordering::Relaxed));
+        phase == Phase::Main && (is_stopped || self.by_hand.as_ref().is_some_and(ByHand::is_over))
     }
 
     fn stopped(&self) -> bool {
@@ -557,6 +599,7 @@ impl<'r, W: Write> Run<'r, W> {
 
     fn record(&mut self, event: Event) -> Result<(), HarnessError> {
         self.tally.count(&event);
+        self.by_hand.iter_mut().for_each(|by_hand| by_hand.observe(&event));
         self.workload.main.observe(&event);
         self.workload.finale.observe(&event);
         let now = self.cluster.now();

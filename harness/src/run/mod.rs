@@ -2,6 +2,7 @@
 
 mod assembly;
 mod branch_points;
+pub(crate) mod by_hand;
 pub(crate) mod deployment;
 mod description;
 mod executor;

@@ -1,6 +1,7 @@
 //! Runs a test with a run directory.
 
 use super::assembly::{Assembly, Deployed, Recording};
+use super::by_hand::{ByHand, Session};
 use super::main_loop::EndReason;
 use super::online_check::OnlineCheck;
 use super::warden::IdleWarden;
@@ -10,7 +11,7 @@ use crate::check::rules::{self, live::LiveChecks};
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, NEMESIS_FILE};
-use crate::spec::{Faults, TestSpec, operations};
+use crate::spec::{Faults, Input, TestSpec, operations};
 use crate::store::observations::{Observations, Observer};
 use crate::store::portable;
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
@@ -58,6 +59,8 @@ pub struct PreparedTest {
     pub(super) recorded_machine: Option<vm::Identity>,
     /// When to stop in a virtual machine, and why.
     pub(super) planned_stop: Option<vm::PlannedStop>,
+    /// What the user does meanwhile, if the faults are given by hand.
+    pub(crate) session: Option<Session>,
 }
 
 impl PreparedTest {
@@ -80,6 +83,7 @@ impl PreparedTest {
             becomes_latest: true,
             recorded_machine: None,
             planned_stop: None,
+            session: None,
         })
     }
 
@@ -159,7 +163,12 @@ impl PreparedTest {
         let (history, torn) = analyze::read(&self.run_directory.history_path())?;
         let own = self.check_rules(&history, stop)?;
         let analysis = with_nodes(&file.application.nodes, || {
-            let reports = [own, self.assembly.check(&history, &self.deployed.faults)?].concat();
+            let reports = [
+                own,
+                self.assembly.check(&history, &self.deployed.faults)?,
+                rules::of_faults(&file, &history),
+            ]
+            .concat();
             Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
         })?;
         if let (Some(early_violation), true) = (&self.early_violation, analysis.verdict != Verdict::Invalid) {
@@ -265,7 +274,20 @@ impl PreparedTest {
         if let Err(error) = &stopped {
             reporter.warning(&format!("{error}\n  This does not affect the verdict."));
         }
+        let file = if self.session.is_some() && end.is_ok() { self.record_session()? } else { file };
         Ok(UncheckedRun { file, end, stopped })
+    }
+
+    /// Stores the faults that were given by hand as the plan of the run, and the time that it took. Returns its new description.
+    fn record_session(&mut self) -> Result<TestFile, HarnessError> {
+        let (history, _) = analyze::read(&self.run_directory.history_path())?;
+        let plan = nemesis::Plan(faults::recorded_steps(&history));
+        self.run_directory.write_json(faults::PLAN_FILE, &plan)?;
+        let spec = &mut self.assembly.test.spec;
+        spec.time_limit = super::extension::recorded_time_limit(std::time::Duration::ZERO, &history);
+        spec.faults = Faults::Plan(Input::Value(plan));
+        let file = self.test_file();
+        self.run_directory.write_json("test.json", &file).map(|()| file)
     }
 
     /// Copies the files that define the run into its directory.
@@ -312,10 +334,19 @@ impl PreparedTest {
         self.assembly.start(self.deployed.cluster.as_mut()).inspect_err(|_| reporter.status(""))?;
         let (online_check, planned_stop) = (self.online_check(reporter), self.planned_stop);
         let stop_main = online_check.as_ref().map(|check| Arc::clone(&check.violation_found));
+        // A suite is not repeated after it has failed, so further faults would meet nothing.
+        let has_only_suites = self.assembly.workload.name == workloads::own::NONE && self.session.is_none();
+        let stop_main = stop_main.or_else(|| has_only_suites.then(Arc::default));
         let checks = self
             .start_checks(&stop_main.clone().unwrap_or_default(), stop)
             .inspect_err(|_| reporter.status(""))?;
         self.link_latest(reporter);
+        let by_hand = self.session.clone().map(|session| {
+            let (test, cluster) = ((self.spec(), &self.assembly.system), self.deployed.cluster.as_ref());
+            ByHand::start(session, test, cluster, &self.run_directory.path, |it, at| {
+                reporter.nodes(&it.nodes, at.as_deref())
+            })
+        });
         let mut observer = Observer::of(&self.run_directory.path, !self.spec().on.is_sim());
         let recording = Recording {
             sink: Box::new(sink),
@@ -330,6 +361,8 @@ impl PreparedTest {
             },
             stop_main: stop_main.clone(),
             copied_at: planned_stop.map(|stop| stop.branch),
+            jobs: checks.jobs(),
+            by_hand: by_hand.transpose()?,
         };
         let end = self.assembly.execute(&mut self.deployed, recording, stop);
         reporter.status("");

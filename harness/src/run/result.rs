@@ -24,6 +24,10 @@ pub trait Reporter {
 
     /// Receives a line of a message about or from a virtual machine.
     fn output(&mut self, _line: &str) {}
+
+    /// Receives the nodes of `tribunal up` when they are ready, and the network namespace from which they can be reached, unless
+    /// it is that of this process.
+    fn nodes(&mut self, _nodes: &[systems::NodeVariables], _namespace: Option<&std::path::Path>) {}
 }
 
 /// The reporter that ignores everything.

@@ -28,11 +28,13 @@ pub struct Test {
     pub(super) protocol: Option<(&'static ProtocolInfo, Simulator)>,
     pub(super) workload: Option<Arc<MakeWorkload>>,
     pub(super) client: Option<Connect>,
+    /// The only check of the definition that is run; `None` for all.
+    pub(super) only_check: Option<String>,
 }
 
 impl From<TestSpec> for Test {
     fn from(spec: TestSpec) -> Test {
-        Test { spec, protocol: None, workload: None, client: None }
+        Test { spec, protocol: None, workload: None, client: None, only_check: None }
     }
 }
 
@@ -111,6 +113,11 @@ impl Test {
         Test { client: Some(own_client::boxed(connect)), ..self }
     }
 
+    /// Leaves out the checks of the definition except one, if that is given.
+    pub(crate) fn checking_only(self, only_check: Option<String>) -> Test {
+        Test { only_check, ..self }
+    }
+
     /// Returns whether the command line could describe the test.
     pub(super) fn is_built_in(&self) -> bool {
         self.protocol.is_none() && self.workload.is_none() && self.client.is_none()
@@ -129,7 +136,7 @@ impl Test {
     /// # Errors
     /// Those of [`Test::run`].
     pub fn run_with(&self, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
-        let (on, why) = self.spec.on.clone().resolve()?;
+        let (on, why) = self.spec.on.clone().resolve_for(&self.spec.system)?;
         why.iter().for_each(|why| reporter.warning(&format!("not on netns: {why}")));
         let mut result = self.clone().on(on).prepare()?.run(reporter, &AtomicBool::new(false))?;
         if let Err(error) = result.write() {

@@ -2,9 +2,9 @@
 
 use super::{Faults, Input, Target, TestSpec};
 use cluster::{Abilities, HarnessError};
-use history::{FaultKind, Rng};
-use nemesis::{FaultSpec, NemesisSpec, Plan, Selector, roles};
-use std::collections::BTreeMap;
+use history::{AwaitedEvent, Event, FaultKind, History, NodeId, Phase, Rng, Time};
+use nemesis::{FaultSpec, Intent, NemesisSpec, OwnNames, Plan, PlanStep, Selector, Shape, roles};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 use systems::SystemSpec;
@@ -33,6 +33,8 @@ pub struct PlannedFaults {
     pub nemesis: String,
     /// The kinds of faults that the run injects.
     pub kinds: Vec<FaultKind>,
+    /// The names of the faults of the definition that it injects, which have no kind of their own.
+    pub own: Vec<String>,
     /// The plan of the run: which fault is injected when.
     pub plan: Plan,
     /// The average duration of a fault, and the average time from the beginning of one fault to that of the next.
@@ -64,12 +66,20 @@ pub fn needs_lossy_disks(args: &TestSpec) -> bool {
 
 /// Returns whether membership changes are requested, which need spare nodes. A misspelt fault counts too: the error about it
 /// lists the faults that the cluster supports, and without spare nodes it would lack `members`.
-pub fn changes_members(args: &TestSpec) -> bool {
+pub fn changes_members(args: &TestSpec, system: &SystemSpec) -> bool {
     let is_known = |item: &str| {
         let name = item.split([':', '@']).next().unwrap_or_default().trim();
         ["all", "none", TOGETHER].contains(&name) || FaultKind::ALL.iter().any(|kind| kind.name() == name)
     };
-    let misspelt = args.faults.list().is_some_and(|list| !list.split(',').all(is_known));
+    let is_own = |item: &str| {
+        system
+            .application()
+            .own
+            .faults()
+            .contains_key(item.split([':', '@']).next().unwrap_or_default().trim())
+    };
+    let misspelt =
+        args.faults.list().is_some_and(|list| !list.split(',').all(|item| is_known(item) || is_own(item)));
     misspelt || requests(args, &["members"])
 }
 
@@ -103,16 +113,17 @@ impl PlannedFaults {
             Some(_) => NemesisSpec::new(Vec::new(), interval(args, rng)),
             None => nemesis_spec(args, system, nodes, abilities, rng)?,
         };
-        spec.fault_specs
-            .iter()
-            .try_for_each(|fault| {
-                fault.check_nodes(nodes).and_then(|()| fault.check_messages(&abilities.messages))
-            })
-            .map_err(|error| HarnessError::new("inject the requested faults", error))?;
-        let mut kinds = match &planned {
-            Some(plan) => plan.0.iter().map(|step| step.intent.kind()).collect(),
-            None => spec.kinds(),
+        let intents: Vec<Intent> = match &planned {
+            Some(plan) => plan.0.iter().map(|step| step.intent.clone()).collect(),
+            None => spec.fault_specs.iter().map(FaultSpec::repair).collect(),
         };
+        check_requests(&spec.fault_specs, planned.as_ref(), (args, system), nodes, abilities)
+            .map_err(|error| HarnessError::new("inject the requested faults", error))?;
+        let own = Vec::from_iter(BTreeSet::from_iter(
+            intents.iter().filter_map(Intent::own_name).map(str::to_owned),
+        ));
+        let mut kinds: Vec<FaultKind> =
+            intents.iter().filter(|it| it.own_name().is_none()).map(Intent::kind).collect();
         kinds.sort_unstable();
         kinds.dedup();
         let missing: BTreeMap<FaultKind, String> =
@@ -125,11 +136,14 @@ impl PlannedFaults {
             ));
         }
         kinds.retain(|kind| !missing.contains_key(kind));
-        spec.fault_specs.retain(|fault| kinds.contains(&fault.kind));
+        spec.fault_specs.retain(|fault| kinds.contains(&fault.kind) || fault.own_name().is_some());
         let plan = match planned {
-            Some(plan) => {
-                Plan(plan.0.into_iter().filter(|step| kinds.contains(&step.intent.kind())).collect())
-            }
+            Some(plan) => Plan(
+                plan.0
+                    .into_iter()
+                    .filter(|it| kinds.contains(&it.intent.kind()) || it.intent.own_name().is_some())
+                    .collect(),
+            ),
             None => {
                 let plan = nemesis::limited_plan(&spec, args.time_limit, rng.split("plan")).map_err(|why| {
                     HarnessError::new("plan the faults", why)
@@ -138,25 +152,90 @@ impl PlannedFaults {
                 if system.reports_leader() { plan } else { plan.without_leaders() }
             }
         };
-        let mut listed: Vec<String> = spec.fault_specs.iter().map(FaultSpec::to_string).collect();
-        listed.extend(spec.together.then(|| TOGETHER.to_owned()));
-        let nemesis = if listed.is_empty() {
-            "none".to_owned()
-        } else {
-            roles::to_names(&listed.join(","), &system.application().roles)
-        };
+        let nemesis = listed(&spec, system);
         let left_out = left_out(args, system, nodes, abilities)?;
         // Otherwise the user has chosen when faults or operations end.
         let is_open =
             !args.faults.is_plan() && args.operations.is_none() && spec.stop.is_none() && !args.no_heal;
         let (interval, extensible) = (spec.interval, is_open.then_some(spec));
         let optional = args.swarm && args.faults == Faults::Default;
-        Ok(PlannedFaults { nemesis, kinds, plan, interval, missing, left_out, optional, extensible })
+        Ok(PlannedFaults { nemesis, kinds, own, plan, interval, missing, left_out, optional, extensible })
     }
 }
 
+/// Returns the faults as a list for `--nemesis`.
+fn listed(spec: &NemesisSpec, system: &SystemSpec) -> String {
+    let mut listed: Vec<String> = spec.fault_specs.iter().map(FaultSpec::to_string).collect();
+    listed.extend(spec.together.then(|| TOGETHER.to_owned()));
+    let list = own_names(system).to_typed(&roles::to_names(&listed.join(","), &system.application().roles));
+    if listed.is_empty() { "none".to_owned() } else { list }
+}
+
+fn own_names(system: &SystemSpec) -> OwnNames {
+    let own = system.application().own;
+    OwnNames { faults: own.faults(), triggers: own.triggers() }
+}
+
+/// Checks that the cluster has the nodes, messages, triggers, faults of the user and links of clients that faults name.
+///
+/// # Errors
+/// If it lacks one.
+pub fn check_requests(
+    specs: &[FaultSpec],
+    plan: Option<&Plan>,
+    (args, system): (&TestSpec, &SystemSpec),
+    nodes: u16,
+    abilities: &Abilities,
+) -> Result<(), String> {
+    let (OwnNames { faults, triggers }, steps) = (own_names(system), plan.iter().flat_map(|plan| &plan.0));
+    let is_trigger = |when: &AwaitedEvent| matches!(when, AwaitedEvent::Received(name) if triggers.contains(&name.to_string()));
+    for fault in specs {
+        fault.check_nodes(nodes)?;
+        FaultSpec { when: fault.when.filter(|when| !is_trigger(when)), ..fault.clone() }
+            .check_messages(&abilities.messages)?;
+    }
+    let planned = steps.clone().filter_map(|step| step.intent.own_name().map(str::to_owned));
+    if let Some(name) =
+        specs.iter().filter_map(FaultSpec::own_name).chain(planned).find(|name| !faults.contains_key(name))
+    {
+        return Err(format!("{} has no [[fault]] {name:?}", system.name()));
+    }
+    let mut events =
+        specs.iter().filter_map(|fault| fault.when).chain(steps.clone().filter_map(|step| step.when));
+    if matches!(args.on, Target::Ssh(_)) && events.any(|when| is_trigger(&when)) {
+        return Err("triggers need the logs of nodes, which arrive from other hosts only when they exit; use --on netns".to_owned());
+    }
+    let has_clients = |grudge: &BTreeMap<NodeId, Vec<NodeId>>| {
+        grudge.keys().chain(grudge.values().flatten()).any(|end| *end == NodeId::CLIENTS)
+    };
+    let planned = steps.filter_map(|step| {
+        if let Intent::Partition(Shape::Grudge(it)) = &step.intent { Some(it) } else { None }
+    });
+    let mut grudges = specs.iter().filter_map(|fault| fault.parameters.grudge.as_ref()).chain(planned);
+    if !matches!(args.on, Target::Netns | Target::Docker(_) | Target::Vm(_)) && grudges.any(has_clients) {
+        return Err("links of clients can be cut only with --on netns, docker or vm".to_owned());
+    }
+    Ok(())
+}
+
+/// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them.
+pub fn recorded_steps(history: &History) -> Vec<PlanStep> {
+    let (mut main, mut begin, mut faults) = (false, Time::ZERO, Vec::new());
+    for entry in history.entries() {
+        match &entry.event {
+            Event::Phase(phase) => (main, begin) = (*phase == Phase::Main, entry.time),
+            Event::Inject(fault) if main => {
+                let at = Time::ZERO + entry.time.since(begin);
+                faults.push(PlanStep::at(at, Intent::Fault((**fault).clone())));
+            }
+            _ => {}
+        }
+    }
+    faults
+}
+
 /// Returns why a cluster does not support a kind of fault; `None` if it does.
-fn unsupported(kind: FaultKind, abilities: &Abilities) -> Option<String> {
+pub fn unsupported(kind: FaultKind, abilities: &Abilities) -> Option<String> {
     match abilities.faults.get(&kind) {
         Some(ability) => ability.clone().err(),
         None => Some("this target does not support it".to_owned()),
@@ -165,6 +244,9 @@ fn unsupported(kind: FaultKind, abilities: &Abilities) -> Option<String> {
 
 /// Returns why a fault that a system documents cannot be chosen for this cluster; `None` if it can.
 fn obstacle(fault: &FaultSpec, nodes: u16, abilities: &Abilities) -> Option<String> {
+    if fault.own_name().is_some() {
+        return None;
+    }
     // A system that tolerates the loss of only some nodes needs a majority of others to recover them.
     let needs_majority = match fault.kind {
         FaultKind::Partition | FaultKind::Packets if nodes == 1 => {
@@ -189,9 +271,23 @@ fn documented_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<F
     parse_list(&survives, system, abilities).map_err(|error| HarnessError::new(doing(), error))
 }
 
-/// Parses a list of faults, which may name the roles and nodes of a system.
-fn parse_list(list: &str, system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, String> {
-    FaultSpec::parse_list(&roles::to_numbers(list, &system.application().roles)?, abilities)
+/// Parses a list of faults, which may name the roles, nodes, faults and triggers of a system.
+///
+/// # Errors
+/// If an item is invalid.
+pub fn parse_list(list: &str, system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, String> {
+    let own = own_names(system);
+    let list = roles::to_numbers(&own.to_parsed(list), &system.application().roles);
+    list.and_then(|list| FaultSpec::parse_list(&list, abilities)).map_err(|why| {
+        let names: Vec<String> =
+            own.faults.keys().cloned().chain(own.triggers.iter().map(|it| format!("@{it}"))).collect();
+        let more = if names.is_empty() {
+            String::new()
+        } else {
+            format!("; the definition adds: {}", names.join(", "))
+        };
+        own.to_typed(&why) + &more
+    })
 }
 
 /// Returns the faults that a system documents to tolerate and the cluster supports. `damage` is never among them, because even
@@ -201,7 +297,9 @@ fn parse_list(list: &str, system: &SystemSpec, abilities: &Abilities) -> Result<
 /// If the system's definition names an unknown fault.
 pub fn tolerated_faults(system: &SystemSpec, abilities: &Abilities) -> Result<Vec<FaultSpec>, HarnessError> {
     let mut faults = documented_faults(system, abilities)?;
-    faults.retain(|fault| fault.kind.is_survivable() && unsupported(fault.kind, abilities).is_none());
+    faults.retain(|it| {
+        it.kind.is_survivable() && unsupported(it.kind, abilities).is_none() || it.own_name().is_some()
+    });
     Ok(faults)
 }
 
@@ -375,7 +473,7 @@ mod tests {
     fn a_misspelt_fault_counts_as_a_membership_change() {
         for (list, expected) in [("members", true), ("member", true), ("kill:one,pause@started", false)] {
             let args = spec_of_words(&["raft", "--nemesis", list]);
-            assert_eq!(changes_members(&args), expected, "{list}");
+            assert_eq!(changes_members(&args, &systems::find("raft").unwrap()), expected, "{list}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! What to test, where, and under which faults: a value that can be changed, compared and serialised.
 
 pub(crate) mod command;
+pub(crate) mod compose;
 pub(crate) mod faults;
 pub(crate) mod guarantees;
 mod input;

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for test suites, and for commands that read the whole history.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// The names of Tribunal's own reports in every run.
-const TAKEN: [&str; 4] = ["coverage", "availability", "deaths", "operations"];
+const TAKEN: [&str; 5] = ["own-faults", "coverage", "availability", "deaths", "operations"];
 
 /// The workloads and checks of a definition.
 #[derive(Debug, Default)]
@@ -50,8 +50,8 @@ pub enum Method {
     Output(When, String),
     /// The command must succeed, again and again. One from the command line runs in the current directory.
     Suite { is_typed: bool },
-    /// The command is a model of these operations, or of all. Those with different values of one argument are independent.
-    Model { operations: Vec<String>, partition_by: Option<String> },
+    /// The command is a model of these operations, or of all but those to ignore. Those with different values of one argument are independent.
+    Model { operations: Vec<String>, ignore: Vec<String>, partition_by: Option<String> },
     /// No line of a log may match this pattern.
     Log(String),
     /// No assertion of a process may fail.
@@ -88,6 +88,7 @@ struct Section {
     suite: Option<Vec<String>>,
     model: Option<Vec<String>>,
     operations: Option<Vec<String>>,
+    ignore: Option<Vec<String>>,
     partition_by: Option<String>,
     log: Option<String>,
     #[serde(default)]
@@ -96,11 +97,15 @@ struct Section {
 
 impl Section {
     fn method(&self) -> Result<(Method, Vec<String>), String> {
-        let uses_history =
-            self.command.iter().flatten().any(|word| word.replace(' ', "").contains("{{history"));
+        let uses_history = self
+            .command
+            .iter()
+            .flatten()
+            .any(|word| ["{{history", "{{faults"].iter().any(|it| word.replace(' ', "").contains(it)));
         let when = self.when.unwrap_or(if uses_history { When::History } else { When::Always });
         let model = Method::Model {
             operations: self.operations.clone().unwrap_or_default(),
+            ignore: self.ignore.clone().unwrap_or_default(),
             partition_by: self.partition_by.clone(),
         };
         let methods = [
@@ -124,8 +129,9 @@ impl Section {
                 "`when` and `output` need `command`",
             ),
             (
-                self.model.is_none() && (self.operations.is_some() || self.partition_by.is_some()),
-                "`operations` and `partition_by` need `model`",
+                self.model.is_none()
+                    && (self.operations.is_some() || self.ignore.is_some() || self.partition_by.is_some()),
+                "`operations`, `ignore` and `partition_by` need `model`",
             ),
             (
                 self.within.is_some() && (self.command.is_none() || when == When::History),
@@ -301,7 +307,7 @@ impl Rules {
 }
 
 impl Check {
-    fn applies_to(&self, workload: &str) -> bool {
+    pub fn applies_to(&self, workload: &str) -> bool {
         let plain = |name: &str| {
             workloads::lookup(name).map_or_else(|_| typed::name(name), |known| known.name.to_owned())
         };

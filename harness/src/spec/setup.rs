@@ -2,7 +2,7 @@
 
 use super::rules::{Method, Rules};
 use super::target::SPARES;
-use super::{Setting, Target, TestSpec, TxnLength, faults, guarantees, passwords, suggest};
+use super::{Setting, Target, TestSpec, TxnLength, compose, faults, guarantees, passwords, suggest};
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use protocols::Bug;
@@ -76,7 +76,10 @@ fn own_workload(
     if let Some((name, workload)) = rules.workload(name) {
         return workload.workload(name, settings, rng);
     }
-    if !rules.checks_of(args, name).iter().any(|check| matches!(check.method, Method::Suite { .. })) {
+    let has_suite =
+        rules.checks_of(args, name).iter().any(|check| matches!(check.method, Method::Suite { .. }));
+    // `tribunal up` leaves a plan.
+    if !has_suite && !args.faults.is_plan() {
         let remedy = "give a command after --, or add [client] or a [[check]] with `suite` to the definition";
         return Err(format!("nothing would work with the system: {remedy}"));
     }
@@ -93,7 +96,7 @@ fn own_workload(
 /// # Errors
 /// If there is no system of that name, or it cannot run on the target.
 pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
-    let system = systems::find(&args.system).map_err(|error| {
+    let system = compose::find(&args.system, &args.on).map_err(|error| {
         let hint = suggest::hint(&args.system, systems::names());
         HarnessError { why: error.why + &hint, ..error }
     })?;
@@ -104,7 +107,8 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     let set = revealed(&args.set, passwords::setting)?;
     let system = system.with_options(&set, &revealed(&args.client_option, passwords::client_option)?)?;
     if let SystemSpec::Defined(definition) = &system {
-        guarantees::check(definition)?;
+        guarantees::check(definition)
+            .map_err(|error| HarnessError { doing: format!("test {}", args.system), ..error })?;
     }
     if matches!(system, SystemSpec::Protocol(_)) && !args.command.is_empty() {
         return Err(HarnessError::new("use a command after --", "it needs a system with a definition"));
@@ -238,10 +242,10 @@ pub fn number_of_containers(containers: &[String], nodes: Option<u16>) -> Result
 ///
 /// # Errors
 /// If there are too few hosts.
-pub fn spares(args: &TestSpec, nodes: u16) -> Result<u16, HarnessError> {
+pub fn spares(args: &TestSpec, system: &SystemSpec, nodes: u16) -> Result<u16, HarnessError> {
     let left = if let Target::Ssh(hosts) = &args.on { hosts.spares(nodes)? } else { SPARES };
-    let given = !args.on.containers().is_empty();
-    Ok(if faults::changes_members(args) && !given { left } else { 0 })
+    let given = !args.on.containers().is_empty() || !system.application().roles.is_empty();
+    Ok(if faults::changes_members(args, system) && !given { left } else { 0 })
 }
 
 fn invalid_flag(flag: &str, value: impl std::fmt::Display, why: &str) -> HarnessError {

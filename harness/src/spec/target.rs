@@ -146,6 +146,12 @@ impl Target {
         if let Target::Docker(engine) = self { &engine.containers } else { &[] }
     }
 
+    /// Like [`Target::resolve`], but chooses containers for a system with a Compose file.
+    pub(crate) fn resolve_for(self, system: &str) -> Result<(Target, Option<String>), HarnessError> {
+        let needs_engine = self == Target::Auto && super::compose::is_project(system);
+        if needs_engine { Ok((Target::Docker(EngineOptions::default()), None)) } else { self.resolve() }
+    }
+
     /// Chooses the target for [`Target::Auto`], and makes network namespaces usable. The text is the reason for local processes.
     /// An unprivileged user enters a new user namespace, which only a process with a single thread can do.
     pub(crate) fn resolve(self) -> Result<(Target, Option<String>), HarnessError> {

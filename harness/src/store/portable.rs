@@ -159,20 +159,39 @@ fn can_be_script(name: &str) -> bool {
     is_below && !name.is_empty() && !is_file_of_run(name)
 }
 
-/// Returns the text files below the directory `home` that the text of a definition names. Links and files that not every user
-/// may read, such as keys, are left out.
-fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
-    let lines = definition.lines().filter(|line| !line.trim_start().starts_with('#'));
+/// Returns the words of a text that may be relative paths.
+fn names_in(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words = lines.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"._-+/".contains(c)));
     // `./kv.py`, and the end of `{{ home }}/kv.py`.
-    let names = words.map(|word| word.trim_start_matches("./").trim_start_matches('/'));
+    words.map(|word| word.trim_start_matches("./").trim_start_matches('/'))
+}
+
+/// Returns the text files below the directory `home` that the text of a definition names, and the scripts that these import. Links
+/// and files that not every user may read, such as keys, are left out.
+pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String> {
     let read = |name: &str| {
         let path = home.join(name);
         let file = fs::metadata(&path).ok().filter(|_| path.canonicalize().is_ok_and(|real| real == path))?;
         let is_public = file.permissions().mode() & 0o004 != 0;
         (file.is_file() && is_public && file.len() <= MAX_SCRIPT).then(|| fs::read_to_string(&path).ok())?
     };
-    names.filter(|name| can_be_script(name)).filter_map(|name| Some((name.to_owned(), read(name)?))).collect()
+    let (mut scripts, mut names) = (BTreeMap::new(), Vec::from_iter(names_in(definition).map(str::to_owned)));
+    while let Some(name) = names.pop() {
+        let is_new = can_be_script(&name) && !scripts.contains_key(&name);
+        let Some(text) = is_new.then(|| read(&name)).flatten() else { continue };
+        let path = Path::new(&name);
+        if let Some(ending) = path.extension() {
+            let imports = text
+                .lines()
+                .filter(|line| ["import", "require", "from "].iter().any(|word| line.contains(word)));
+            let beside =
+                |module: &str| path.with_file_name(module).with_extension(ending).display().to_string();
+            names.extend(imports.flat_map(names_in).filter(|module| !module.is_empty()).map(beside));
+        }
+        scripts.insert(name, text);
+    }
+    scripts
 }
 
 /// Removes the programs and files of this machine from the arguments in the text of a `test.json`.
@@ -229,6 +248,10 @@ mod tests {
         let definition = "# See notes.md\nstart = ['kv.py', '{{ home }}/bin/client', './run.sh', '--key=key.pem', \
                           'server', '../outside.py', 'link.py']";
         assert_eq!(scripts(definition, &home).keys().collect::<Vec<_>>(), ["bin/client", "kv.py", "run.sh"]);
+        fs::write(home.join("kv.py"), "import lib\nprint('unused')").unwrap();
+        fs::write(home.join("lib.py"), "from kv import unknown").unwrap();
+        fs::write(home.join("unused.py"), "").unwrap();
+        assert_eq!(scripts("start = ['kv.py']", &home).keys().collect::<Vec<_>>(), ["kv.py", "lib.py"]);
         for name in ["../x", "/etc/x", "a/../../x", "test.json", "./test.json", ""] {
             assert!(!can_be_script(name), "{name}");
         }

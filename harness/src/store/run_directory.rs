@@ -25,6 +25,9 @@ pub(crate) struct ApplicationFacts {
     pub nodes: Vec<String>,
     /// The names of the checks.
     pub checks: Vec<String>,
+    /// The names of its faults that must take effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<String>,
     /// The names of the operations, unless the workload is one of Tribunal.
     pub operations: Option<Vec<String>>,
 }

@@ -41,6 +41,11 @@ impl Assertion {
             }
     }
 
+    /// Returns whether it has held, or need not be reached.
+    fn is_met(&self) -> bool {
+        self.hit && (self.condition || self.assert_type != "sometimes") || !self.must_hit
+    }
+
     fn explanation(&self, node: NodeId) -> String {
         let place = self.location["file"]
             .as_str()
@@ -58,11 +63,10 @@ pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
     // By message: whether the assertion has held, or need not have been reached.
     let (mut failed, mut is_met, mut evaluated) = (BTreeMap::new(), BTreeMap::<String, bool>::new(), 0);
     for node in NodeId::all(nodes) {
-        let folder = run.join(format!("nodes/n{}", node.0)).join(ASSERTIONS_FOLDER);
+        let folder = folder(run, node);
         let read = for_each(&folder, |assertion| {
             evaluated += usize::from(assertion.hit);
-            let has_held = assertion.hit && (assertion.condition || assertion.assert_type != "sometimes");
-            *is_met.entry(assertion.message.clone()).or_default() |= has_held || !assertion.must_hit;
+            *is_met.entry(assertion.message.clone()).or_default() |= assertion.is_met();
             if assertion.has_failed() {
                 failed.entry(assertion.message.clone()).or_insert_with(|| assertion.explanation(node));
             }
@@ -82,6 +86,20 @@ pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
     } else {
         Report::invalid(name, summary, anomalies)
     })
+}
+
+/// Returns for the message of each assertion of a run whether it has ever held; nothing if the run has none.
+pub fn held(run: &Path, nodes: u16) -> BTreeMap<String, bool> {
+    let mut held = BTreeMap::<String, bool>::new();
+    for node in NodeId::all(nodes) {
+        let _missing =
+            for_each(&folder(run, node), |it| *held.entry(it.message.clone()).or_default() |= it.is_met());
+    }
+    held
+}
+
+fn folder(run: &Path, node: NodeId) -> std::path::PathBuf {
+    run.join(format!("nodes/n{}", node.0)).join(ASSERTIONS_FOLDER)
 }
 
 /// Passes on the assertions in all files of a folder. Other lines are events of other kinds, or were cut off by a kill.

@@ -12,6 +12,8 @@ const MAX_LINES: usize = 50;
 const MAX_CHARACTERS: usize = 1_000;
 /// The largest number of operations that one line names.
 const MAX_OPERATIONS: usize = 100;
+/// How long after an operation faults are shown with it.
+const AFTERMATH: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Creates an anomaly of a rule of the user.
 pub fn anomaly(name: &str, story: String, events: impl IntoIterator<Item = usize>) -> Anomaly {
@@ -44,7 +46,10 @@ pub fn report(check: &Check, output: &str, period: Option<(Time, Time)>, history
             true => others.push(line.as_str()),
             false => {
                 let story = format!("{when} printed{instead}:\n{line}");
-                anomalies.push(anomaly(&check.name, story, events.chain(faults_during(history, &spans))));
+                // A queue acknowledges an operation before a worker executes it, so the cause may come later.
+                let later = spans.iter().map(|(first, last)| (*first, aftermath(history, *last, period)));
+                let faults = faults_during(history, &later.collect::<Vec<_>>());
+                anomalies.push(anomaly(&check.name, story, events.chain(faults)));
             }
         }
     }
@@ -97,6 +102,13 @@ fn named_operations(lines: &[String], history: &History) -> Vec<Vec<(usize, usiz
         }
     }
     named
+}
+
+/// Returns the index of the event that is [`AFTERMATH`] after this one, or at the end of the check's `period` if that is earlier.
+fn aftermath(history: &History, event: usize, period: Option<(Time, Time)>) -> usize {
+    let Some(entry) = history.entries().get(event) else { return event };
+    let end = (entry.time + AFTERMATH).min(period.map_or(Time::NEVER, |(_, end)| end));
+    history.entries().partition_point(|entry| entry.time < end).max(event)
 }
 
 /// Returns the events that begin and end the faults that were active at some time from the first of these events to the last.

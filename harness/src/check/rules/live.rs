@@ -1,9 +1,9 @@
 //! Runs the checks that need the running system, each on a thread beside the clients.
 //!
 //! A check is tried before the first operation, so that a mistake in it is an error and not a verdict. Then it runs again and again,
-//! and once more after all repairs. A check for `eventually` runs only then.
+//! and once more after all repairs. A check for `eventually` need not hold at first, but what it prints then is no violation later.
 
-use super::look::{Look, look};
+use super::look::{Look, is_usual, look};
 use super::{finding, operations, undecided};
 use crate::spec::rules::{Check, Method, When, client_variables};
 use checkers::Report;
@@ -11,7 +11,7 @@ use cluster::{Cluster, HarnessError};
 use history::{Event, History, Time};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -27,6 +27,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct LiveChecks {
     running: Vec<Running>,
     abort: Arc<AtomicBool>,
+    jobs: Arc<AtomicUsize>,
 }
 
 struct Running {
@@ -56,6 +57,7 @@ struct Watch {
     clock: (Instant, Time),
     abort: Arc<AtomicBool>,
     violated: Arc<AtomicBool>,
+    jobs: Arc<AtomicUsize>,
 }
 
 impl LiveChecks {
@@ -84,6 +86,7 @@ impl LiveChecks {
                 clock: (Instant::now(), cluster.now()),
                 abort: Arc::clone(&all.abort),
                 violated: Arc::clone(violated),
+                jobs: all.jobs(),
             };
             let ((repaired, is_repaired), (report, results)) = (mpsc::channel(), mpsc::channel());
             cluster.spawn_beside_clients(Box::new(move || watch.run(&is_repaired, &report)));
@@ -120,6 +123,11 @@ impl LiveChecks {
         }
     }
 
+    /// Returns the number of suites that have not ended once since their trial.
+    pub fn jobs(&self) -> Arc<AtomicUsize> {
+        Arc::clone(&self.jobs)
+    }
+
     /// Returns whether there are no such checks.
     pub fn is_empty(&self) -> bool {
         self.running.is_empty()
@@ -133,13 +141,15 @@ impl LiveChecks {
         cluster: &dyn Cluster,
         stop: &AtomicBool,
     ) -> Vec<Report> {
-        let is_needed = self.running.iter().any(|running| running.check.command.concat().contains("history"));
+        let is_needed = self.running.iter().any(|running| {
+            ["history", "faults"].iter().any(|it| running.check.command.concat().contains(it))
+        });
         let file = if is_needed { operations::write(history) } else { operations::write(&History::new()) };
         let file = file.map_err(|error| format!("cannot write the history for it: {error}"));
         let file = obstacle.map_or(file, |why| Err(why.to_owned()));
         self.abort.fetch_or(file.is_err(), Ordering::Relaxed);
         for repaired in self.running.iter_mut().filter_map(|running| running.repaired.take()) {
-            let _ended = file.as_ref().map(|file| repaired.send(file.path().to_owned()));
+            let _ended = file.as_ref().map(|file| repaired.send(file.path()));
         }
         let report = |running: &Running| {
             let mut looks = self.receive(running, stop);
@@ -203,6 +213,12 @@ impl Watch {
                 self.insist(&mut trial, None, self.check.within.min(Duration::from_secs(3)));
             }
         }
+        let mut at_first = Looks::default();
+        if is_eventual && let Ok(nothing) = operations::write(&History::new()) {
+            self.look(&mut at_first, Some(&nothing.path()));
+        }
+        let mut is_job = is_suite;
+        self.jobs.fetch_add(is_job.into(), Ordering::Relaxed);
         let _ended = report.send(trial);
         let mut looks = Looks::default();
         let history = loop {
@@ -212,12 +228,17 @@ impl Watch {
                 Err(RecvTimeoutError::Timeout) if is_eventual || looks.violation.is_some() => {}
                 Err(RecvTimeoutError::Timeout) => {
                     self.look(&mut looks, None);
+                    self.jobs.fetch_sub(std::mem::take(&mut is_job).into(), Ordering::Relaxed);
                     self.violated.fetch_or(looks.violation.is_some(), Ordering::Relaxed);
                 }
             }
         };
         if let Some(history) = history.filter(|_| looks.violation.is_none()) {
             self.insist(&mut looks, Some(&history), self.check.within);
+        }
+        let outputs = looks.violation.as_ref().zip(at_first.violation);
+        if let Some(why) = outputs.and_then(|((output, _), (first, _))| is_usual(output, &first)) {
+            (looks.violation, looks.error) = (None, Some(why));
         }
         let _ended = report.send(looks);
     }

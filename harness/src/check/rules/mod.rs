@@ -9,11 +9,14 @@ mod look;
 mod model;
 mod operations;
 
+pub use assertions::held as assertions_held;
+pub use look::environment;
+
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::extra_input;
 use crate::spec::rules::{Check, Method, placeholders};
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
-use checkers::{Anomaly, Budget, Checker, LogPattern, Report, Verdict};
+use checkers::{Anomaly, Budget, Checker, LogPattern, OwnFaultCoverage, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
 use history::naming::with_nodes;
@@ -22,6 +25,8 @@ use serde::Deserialize;
 use std::fs;
 use std::sync::atomic::AtomicBool;
 use systems::Definition;
+
+const WITHOUT_FAULTS: &str = " (without any fault: make sure that the check itself is right)";
 
 #[derive(Deserialize)]
 struct StoredReport {
@@ -73,7 +78,7 @@ pub fn conclude(
     (budget, stop): (&Budget, &AtomicBool),
 ) -> Vec<Report> {
     let names: Vec<String> = checks.iter().map(|check| check.name.clone()).collect();
-    let variables = placeholders(definition, 0);
+    let (variables, nothing) = (placeholders(definition, 0), History::new());
     let report = |(check, stored): (&Check, Report)| match &check.method {
         _ if check.is_live() => Ok(stored),
         Method::Log(pattern) => {
@@ -81,26 +86,48 @@ pub fn conclude(
             Ok(renamed(LogPattern::new(pattern, logs)?.check(history, budget), &check.name))
         }
         Method::Assertions => assertions::check(&check.name, &run.path, definition.nodes),
-        Method::Model { operations, partition_by } => {
-            let part = model::Selection { operations, partition_by: partition_by.as_deref() };
+        Method::Model { operations, ignore, partition_by } => {
+            let part = model::Selection { operations, ignore, partition_by: partition_by.as_deref() };
             Ok(renamed(model::check(check, &variables, &part, history, budget)?, &check.name))
         }
         Method::Output(..) | Method::Suite { .. } => {
-            let file = operations::write(history)
-                .map_err(|error| format!("cannot write the history for it: {error}"))?;
-            match look::look(check, &variables, Some(file.path()), stop) {
+            let look = |history| {
+                let file = operations::write(history)
+                    .map_err(|error| format!("cannot write the history for it: {error}"))?;
+                Ok::<_, String>(look::look(check, &variables, Some(&file.path()), stop))
+            };
+            match look(history)? {
                 Look::Holds => {
                     Ok(Report::valid(&check.name, format!("holds for {} operations", history.ops().len())))
                 }
-                Look::Violated(output) => Ok(finding::report(check, &output, None, history)),
+                Look::Violated(output) => {
+                    let at_first = if let Look::Violated(it) = look(&nothing)? {
+                        look::is_usual(&output, &it)
+                    } else {
+                        None
+                    };
+                    at_first.map_or_else(|| Ok(finding::report(check, &output, None, history)), Err)
+                }
                 Look::Blind(why) => Err(why),
             }
         }
     };
     let reports = checks.iter().zip(stored(run, &names, history));
-    let reports =
-        reports.map(|(check, stored)| report((check, stored)).unwrap_or_else(|why| undecided(check, &why)));
+    let has_faults = history.entries().iter().any(|entry| matches!(entry.event, history::Event::Inject(_)));
+    let reports = reports.map(|(check, stored)| {
+        let mut report = report((check, stored)).unwrap_or_else(|why| undecided(check, &why));
+        if report.verdict == Verdict::Invalid && !has_faults && !report.summary.ends_with(WITHOUT_FAULTS) {
+            report.summary += WITHOUT_FAULTS;
+        }
+        report
+    });
     with_nodes(&definition.application().roles.names(), || reports.collect())
+}
+
+/// Returns the report on whether the faults of the definition took effect; none if the run has no such faults.
+pub fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
+    let (names, unlimited) = (&test.application.faults, Budget::new(std::time::Duration::MAX, usize::MAX));
+    Vec::from_iter((!names.is_empty()).then(|| OwnFaultCoverage(names.clone()).check(history, &unlimited)))
 }
 
 /// Returns the report of a check that could not look.
@@ -132,7 +159,8 @@ pub fn analyze_with(
         }
         _ => spec.workload()?,
     };
-    let reports = || [own, analyze::reports(history, &workload, spec, budget)].concat();
+    let reports =
+        || [own, analyze::reports(history, &workload, spec, budget), of_faults(test, history)].concat();
     Ok(with_nodes(&test.application.nodes, || Analysis::new(history, reports())))
 }
 

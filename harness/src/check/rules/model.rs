@@ -24,6 +24,8 @@ const MAX_REMEMBERED: usize = 256 << 20;
 pub struct Selection<'s> {
     /// Their names; empty for all.
     pub operations: &'s [String],
+    /// The names of the others, as far as the user has said that they do not change the state.
+    pub ignore: &'s [String],
     /// The argument whose values are independent objects.
     pub partition_by: Option<&'s str>,
 }
@@ -140,17 +142,26 @@ pub fn check(
     let report = search(Arc::clone(&model), &parts, history, budget);
     let _ended = (child.kill(), drop(tether), child.wait());
     let Some(why) = model.lock().unwrap_or_else(PoisonError::into_inner).error.take() else {
-        return Ok(report);
+        let doubt = (report.verdict == Verdict::Invalid).then(|| selection.unlisted(history)).flatten();
+        return doubt.map_or(Ok(report), |name| {
+            Err(format!("the model rejects the history, but did not get {name}; add that to `operations`, or to `ignore` if it cannot change the state"))
+        });
     };
     let mut text = String::new();
     let _unreadable = errors.rewind().and_then(|()| errors.take(MAX_LINE).read_to_string(&mut text));
-    Err(text
-        .lines()
-        .rfind(|line| !line.trim().is_empty())
-        .map_or(why.clone(), |last| format!("{why}: {last}")))
+    Err(if text.trim().is_empty() { why } else { format!("{why}: {}", command::cause(&text)) })
 }
 
 impl Selection<'_> {
+    /// Returns the name of an operation that may have taken effect, and is left out without the user's word.
+    fn unlisted(&self, history: &History) -> Option<Value> {
+        let mut names =
+            history.ops().filter(|op| !op.outcome.is_fail()).map(|op| as_json(&op, history)["f"].take());
+        names.find(|name| {
+            !self.operations.is_empty() && !self.operations.iter().chain(self.ignore).any(|it| name == it)
+        })
+    }
+
     /// Returns the operations of each object that may have taken effect.
     fn parts<'h>(&self, history: &'h History) -> Result<Vec<Vec<Op<'h>>>, String> {
         let (mut parts, mut unseen) = (BTreeMap::<String, Vec<Op<'h>>>::new(), self.operations.to_vec());
@@ -158,12 +169,17 @@ impl Selection<'_> {
             let json = as_json(&op, history);
             unseen.retain(|name| json["f"] != **name);
             if op.outcome.is_fail()
+                || self.ignore.iter().any(|name| json["f"] == **name)
                 || !(self.operations.is_empty() || self.operations.iter().any(|name| json["f"] == **name))
             {
                 continue;
             }
-            let missing =
-                |name| format!("{} has no argument {name}; list the others in `operations`", json["f"]);
+            let missing = |name| {
+                format!(
+                    "{} has no argument {name}; correct `partition_by`, or list the operation in `ignore`",
+                    json["f"]
+                )
+            };
             let part = self
                 .partition_by
                 .map(|name| argument(&json, name).ok_or_else(|| missing(name)))

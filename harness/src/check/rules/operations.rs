@@ -1,9 +1,13 @@
-//! The history as checks get it: one line of JSON for each operation.
+//! The history as checks get it: one line of JSON for each operation, and for each fault.
 
+use crate::check::fault_results::{FaultAttempt, fault_attempts};
 use history::{History, Op};
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::fs::File;
 use std::io::{self, BufWriter, Write};
-use tempfile::NamedTempFile;
+use std::path::PathBuf;
+use systems::Variables;
+use tempfile::TempDir;
 
 /// Returns an operation with its number, client, node and times.
 pub fn as_json(op: &Op<'_>, history: &History) -> Value {
@@ -17,15 +21,33 @@ pub fn as_json(op: &Op<'_>, history: &History) -> Value {
     line
 }
 
-/// Writes all operations into a temporary file.
-pub fn write(history: &History) -> io::Result<NamedTempFile> {
-    let mut file =
-        BufWriter::new(tempfile::Builder::new().prefix("tribunal-history-").suffix(".jsonl").tempfile()?);
+/// The files with the operations and the faults. They are removed when this is dropped.
+pub struct Files(TempDir);
+
+impl Files {
+    /// Returns the path of the one with the operations.
+    pub fn path(&self) -> PathBuf {
+        self.0.path().join("history.jsonl")
+    }
+}
+
+/// Writes all operations, and all faults that were not skipped, into temporary files.
+pub fn write(history: &History) -> io::Result<Files> {
+    let files = Files(TempDir::with_prefix("tribunal-history-")?);
+    let mut file = BufWriter::new(File::create(files.path())?);
     for op in history.ops() {
         serde_json::to_writer(&mut file, &as_json(&op, history))?;
         file.write_all(b"\n")?;
     }
-    file.into_inner().map_err(io::IntoInnerError::into_error)
+    file.flush()?;
+    let mut faults = File::create(files.0.path().join(Variables::FAULTS_FILE))?;
+    for attempt in fault_attempts(history).iter().filter(|attempt| attempt.result != "skipped") {
+        let FaultAttempt { at, seen, until, victims, result, .. } = attempt;
+        let nodes: Vec<String> = victims.iter().map(ToString::to_string).collect();
+        let line = json!({"f": attempt.label(), "nodes": nodes, "type": result, "start": at, "seen": seen, "end": until});
+        writeln!(faults, "{line}")?;
+    }
+    Ok(files)
 }
 
 /// Returns the argument with this name. The key of a built-in operation counts as one.

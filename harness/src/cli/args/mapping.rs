@@ -1,6 +1,8 @@
-//! The options that stand beside the public structs of arguments, whose fields are fixed: those for a mapping, `--json`, and a few others.
+//! The options and commands that stand beside the public types of arguments, which are fixed: a mapping, `--json`, `up`, and others.
 
-use crate::cli::args::{Args, of_runs};
+use crate::cli::args::{Args, STORE, TestArgs, of_runs, store};
+use crate::run::by_hand;
+use clap::builder::ArgPredicate;
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches};
 use cluster::HarnessError;
 use history::formats::{Mapping, decode_text};
@@ -40,8 +42,9 @@ impl MappingArgs {
 }
 
 /// The commands that report something, and whose arguments have no field `json`.
-const REPORTING: [&str; 10] =
-    ["test", "list", "doctor", "replay", "shrink", "sweep", "compare", "merge", "runs", "clean"];
+const REPORTING: [&str; 12] = [
+    "test", "up", "fault", "list", "doctor", "replay", "shrink", "sweep", "compare", "merge", "runs", "clean",
+];
 
 /// The name of their option `--json`.
 const JSON: &str = "json-lines";
@@ -58,9 +61,9 @@ fn suite() -> Arg {
     Arg::new(SUITE).value_name("COMMAND").num_args(1..).last(true).help(help).help_heading(None::<&str>)
 }
 
-/// Returns the command after the `--` of `test`.
+/// Returns the command after the `--` of `test` or `up`.
 pub fn suite_of(matches: &ArgMatches) -> Vec<String> {
-    let words = matches.subcommand_matches("test").and_then(|options| options.get_many::<String>(SUITE));
+    let words = matches.subcommand().and_then(|(_, options)| options.get_many::<String>(SUITE));
     words.into_iter().flatten().cloned().collect()
 }
 
@@ -84,6 +87,61 @@ pub fn example_of(matches: &ArgMatches) -> &str {
         .map_or("kv", String::as_str)
 }
 
+const COMPOSE: &str = "compose";
+
+/// Returns the `--compose` of `init`.
+pub fn compose_of(matches: &ArgMatches) -> Option<&PathBuf> {
+    matches.subcommand_matches("init")?.get_one(COMPOSE)
+}
+
+fn with_compose(init: clap::Command) -> clap::Command {
+    let compose =
+        Arg::new(COMPOSE).long(COMPOSE).value_name("FILE").value_parser(clap::value_parser!(PathBuf));
+    let help = "Write a definition for this Compose file instead of an example; DIR is . by default";
+    init.arg(compose.conflicts_with(EXAMPLE).help(help)).mut_arg("directory", |directory| {
+        directory.required(false).required_unless_present(COMPOSE).default_value_if(
+            COMPOSE,
+            ArgPredicate::IsPresent,
+            ".",
+        )
+    })
+}
+
+/// Inject faults into the cluster of `tribunal up`, or repair them
+#[derive(Debug, clap::Args)]
+pub struct FaultArgs {
+    /// Faults as for --nemesis, such as partition:app/db; `heal` repairs all
+    #[arg(required = true, value_name = "FAULT")]
+    pub faults: Vec<String>,
+    /// Run directory of the cluster [default: the latest run]
+    #[arg(long, value_name = "DIR", env = by_hand::RUN_VARIABLE)]
+    pub run: Option<PathBuf>,
+    /// Directory for run directories
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store())]
+    pub store: PathBuf,
+}
+
+/// Returns the command `up`, which has the options of `test`, apart from those that plan faults.
+fn up() -> clap::Command {
+    let is_unused = |option: &Arg| matches!(option.get_help_heading(), Some("Faults" | "Randomness"));
+    let command = "Command to run where clients run, such as a test suite that calls `tribunal fault`; the cluster ends with it";
+    <TestArgs as clap::Args>::augment_args(clap::Command::new("up"))
+        .about("Start a system, print its addresses, and keep it running for `tribunal fault` until Ctrl-C")
+        .after_long_help(None::<&str>)
+        .mut_args(|option| if is_unused(&option) { option.hide(true) } else { option })
+        .mut_arg("time_limit", |option| option.default_value("24h").help("Time after which the cluster ends"))
+        .mut_arg("workload", |option| option.help("Workload to run meanwhile [default: none]"))
+        .arg(suite().help(command))
+}
+
+/// A command line that was parsed.
+pub enum Parsed {
+    /// One of the commands of [`Args`].
+    Known(Box<Args>, MappingArgs),
+    Up(Box<TestArgs>),
+    Fault(FaultArgs),
+}
+
 /// Returns whether one of those commands has `--json`.
 pub fn wants_json(matches: &ArgMatches) -> bool {
     matches.subcommand().is_some_and(|(name, options)| REPORTING.contains(&name) && options.get_flag(JSON))
@@ -91,14 +149,18 @@ pub fn wants_json(matches: &ArgMatches) -> bool {
 
 /// Returns the whole command line of the program: that of [`Args`], and the options of this module.
 pub fn command() -> clap::Command {
-    Args::command().mut_subcommands(|command| match command.get_name() {
-        "check" => <MappingArgs as clap::Args>::augment_args(command).arg(
-            of_runs::trust().help("Run the checks that the definition of a downloaded or copied run names"),
-        ),
-        "test" => command.arg(json()).arg(suite()),
-        "init" => command.arg(example()),
-        name if REPORTING.contains(&name) => command.arg(json()),
-        _ => command,
+    let fault = <FaultArgs as clap::Args>::augment_args(clap::Command::new("fault"));
+    Args::command().subcommands([up().display_order(0), fault.display_order(0)]).mut_subcommands(|command| {
+        match command.get_name() {
+            "check" => <MappingArgs as clap::Args>::augment_args(command).arg(
+                of_runs::trust()
+                    .help("Run the checks that the definition of a downloaded or copied run names"),
+            ),
+            "test" => command.arg(json()).arg(suite()),
+            "init" => with_compose(command.arg(example())),
+            name if REPORTING.contains(&name) => command.arg(json()),
+            _ => command,
+        }
     })
 }
 
@@ -106,10 +168,13 @@ pub fn command() -> clap::Command {
 ///
 /// # Errors
 /// If they are invalid, or request help or the version.
-pub fn parse(
-    words: impl IntoIterator<Item = OsString>,
-) -> Result<(Args, MappingArgs, ArgMatches), clap::Error> {
+pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<(Parsed, ArgMatches), clap::Error> {
     let matches = command().try_get_matches_from(words)?;
     let mapping = matches.subcommand_matches("check").map(MappingArgs::from_arg_matches).transpose()?;
-    Ok((Args::from_arg_matches(&matches)?, mapping.unwrap_or_default(), matches))
+    let parsed = match matches.subcommand() {
+        Some(("up", options)) => Parsed::Up(Box::new(TestArgs::from_arg_matches(options)?)),
+        Some(("fault", options)) => Parsed::Fault(FaultArgs::from_arg_matches(options)?),
+        _ => Parsed::Known(Box::new(Args::from_arg_matches(&matches)?), mapping.unwrap_or_default()),
+    };
+    Ok((parsed, matches))
 }

@@ -115,7 +115,7 @@ pub enum Command {
   tribunal test raft --on sim --swarm
       each seed injects a different mix of faults")]
 pub struct TestArgs {
-    /// System under test (see `tribunal list systems`), or a file that defines one, such as ./kv.toml
+    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, or a Compose file
     pub system: String,
     /// Change the setting KEY in the `[settings]` section of the system's definition to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]
@@ -485,7 +485,8 @@ pub struct EngineArgs {
     /// are not created or removed (see docs/guides/docker.md)
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Containers")]
     pub containers: Vec<String>,
-    /// Use the running containers of this Docker Compose file for --on docker, as with --containers
+    /// Without a system: start the services of this Compose file and test them. With a system: use its running containers for
+    /// --on docker, as with --containers
     #[arg(long, value_name = "FILE", conflicts_with = "containers", help_heading = "Containers")]
     pub compose: Option<PathBuf>,
     /// Image of the system under test for --on docker, instead of the one that its definition names, or for --on vm, instead

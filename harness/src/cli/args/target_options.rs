@@ -193,3 +193,8 @@ pub fn resolve(target: Target) -> Result<(Target, Option<String>), HarnessError>
     let (_, why) = wanted.resolve()?;
     Ok((if why.is_some() { Target::Local } else { Target::Netns }, why))
 }
+
+/// Like [`resolve`], but chooses containers for a system with a Compose file.
+pub(crate) fn resolve_for(target: Target, system: &str) -> Result<(Target, Option<String>), HarnessError> {
+    resolve(if target == Target::Auto && spec::compose::is_project(system) { Target::Docker } else { target })
+}

@@ -15,7 +15,9 @@ const NAMES: [&str; 7] = ["bug", "concurrency", "expect", "format", "key_dist", 
 pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
     let program = Args::command();
-    let command = words.get(1).and_then(|name| program.find_subcommand(name));
+    let command = words
+        .get(1)
+        .and_then(|name| program.find_subcommand(if name == "up" { "test".as_ref() } else { &**name }));
     let Some(command) = command.filter(|command| !command.is_hide_set()) else { return words };
     let last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
     let own = words.split_off(2);
@@ -38,11 +40,12 @@ fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
     let mut normal: Vec<OsString> = Vec::new();
     // Where the value of `--nemesis` is in `normal`.
     let mut nemesis: Option<usize> = None;
-    let mut words = words.into_iter().peekable();
+    let (mut words, mut has_positional) = (words.into_iter().peekable(), false);
     while let Some(word) = words.next() {
         let Some((arg, attached)) = word.to_str().and_then(|word| option(command, word)) else {
             let positional =
                 command.get_positionals().next().zip(word.to_str().filter(|word| !word.starts_with('-')));
+            has_positional |= !word.as_encoded_bytes().starts_with(b"-");
             normal.push(positional.map_or(word.clone(), |(arg, text)| value(arg, text).into()));
             continue;
         };
@@ -72,6 +75,15 @@ fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
         if arg.get_id() == "nemesis" {
             nemesis.get_or_insert(normal.len() - 1);
         }
+    }
+    // Without another system, the Compose file is the system.
+    let compose = normal
+        .iter()
+        .position(|word| word == "--compose" || word.to_string_lossy().starts_with("--compose="));
+    if let Some(at) = compose.filter(|_| !has_positional && command.get_name() == "test") {
+        let file =
+            normal.remove(at).to_str().and_then(|word| word.strip_prefix("--compose=")).map(OsString::from);
+        normal.splice(at..at, file);
     }
     normal
 }

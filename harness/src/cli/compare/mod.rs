@@ -143,7 +143,7 @@ fn prepare(args: &CompareArgs) -> Result<Prepared, HarnessError> {
         let words = ["test", system].into_iter().chain(options.iter().map(String::as_str));
         let parsed =
             TestArgs::parse(words).map_err(|why| HarnessError::new("use the options after `--`", why))?;
-        let (on, _) = target_options::resolve(parsed.on)?;
+        let (on, _) = target_options::resolve_for(parsed.on, system)?;
         let first = parsed.seed.unwrap_or(1);
         let spec = TestArgs { on, store: args.store.clone(), ..parsed }.spec()?;
         let run = |seed| TestSpec { seed: Some(seed), ..spec.clone() };
@@ -171,7 +171,10 @@ fn prepare(args: &CompareArgs) -> Result<Prepared, HarnessError> {
 
 /// Returns the first workload that all systems support; `None` if there is none, so that each is tested with its own.
 fn common_workload(systems: &[String]) -> Result<Option<&'static str>, HarnessError> {
-    let systems = systems.iter().map(|name| systems::find(name)).collect::<Result<Vec<_>, _>>()?;
+    let systems = systems
+        .iter()
+        .map(|name| crate::spec::compose::find(name, &crate::spec::Target::Auto))
+        .collect::<Result<Vec<_>, _>>()?;
     let common = workloads::WORKLOADS
         .iter()
         .find(|workload| systems.iter().all(|system| setup::supports(system, workload)));

@@ -103,7 +103,10 @@ fn several(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
     let runs = RepeatedRuns::of(args.times, true, &stop, name, |_| {
         prepared(args, run, &repeated)?.run(&mut Silent, &stop)
     });
-    let Some(share) = share_of_anomalies(&runs.verdicts) else { return Ok(runs.exit.combine(Exit::Unknown)) };
+    let Some(share) = share_of_anomalies(&runs.verdicts) else {
+        terminal::print(&format!("no anomaly in {} runs, all of them undecided\n", runs.verdicts.len()));
+        return Ok(runs.exit.combine(Exit::Unknown));
+    };
     terminal::print(&format!("{share}\n"));
     Ok(runs.exit)
 }

@@ -349,7 +349,7 @@ impl Sweep {
             (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
         let spec =
             TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone()? };
-        let Ended { verdict, reason, error, run } = one_test::execute(&spec, stop)?;
+        let Ended { verdict, reason, error, run, assertions } = one_test::execute(&spec, stop)?;
         // Advice follows on other lines.
         let error = error.and_then(|error| error.lines().next().map(str::to_owned));
         Ok(TestLine {
@@ -358,6 +358,7 @@ impl Sweep {
             verdict: verdict.map_or_else(|| "error".to_owned(), |verdict| verdict.to_string()),
             what: if verdict.is_some() { reason } else { error }.unwrap_or_default(),
             run,
+            assertions,
             seconds: begun.elapsed().as_secs_f64(),
         })
     }

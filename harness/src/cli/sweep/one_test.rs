@@ -9,6 +9,7 @@ use crate::spec::{TestSpec, command, passwords};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
@@ -27,6 +28,9 @@ pub struct Ended {
     pub error: Option<String>,
     /// The run directory, if it was kept.
     pub run: Option<PathBuf>,
+    /// Whether each assertion of the service has held.
+    #[serde(default)]
+    pub assertions: BTreeMap<String, bool>,
 }
 
 /// Runs a test whose files are not read yet. Its store is its own, and is deleted if the verdict is valid.
@@ -51,7 +55,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
         return Ok(ended);
     }
     let _ = fs::remove_dir_all(store);
-    Ok(valid)
+    Ok(Ended { assertions: ended.assertions, ..valid })
 }
 
 /// Runs a test in this process, if it is a simulated one.
@@ -67,7 +71,7 @@ fn keep(test: &Test, simulated: &Simulated) -> Result<Ended, HarnessError> {
         terminal::warn(&error.to_string());
     }
     let (verdict, reason) = (Some(result.verdict()), result.reason());
-    Ok(Ended { verdict, reason, error: None, run: Some(result.run_directory.path) })
+    Ok(Ended { verdict, reason, run: Some(result.run_directory.path), ..Ended::default() })
 }
 
 /// Runs a test in another process, and ends it early when `stop` becomes true.

@@ -24,6 +24,9 @@ pub struct TestLine {
     pub what: String,
     /// The run directory, if it was kept.
     pub run: Option<PathBuf>,
+    /// Whether each assertion of the service has held in this test.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub assertions: BTreeMap<String, bool>,
     /// How long the test took, in seconds.
     pub seconds: f64,
 }
@@ -55,7 +58,7 @@ impl TestLine {
     #[cfg(test)]
     pub fn of(test: Vec<String>, verdict: &str, what: &str) -> TestLine {
         let (subject, verdict, what) = (Subject::of_arguments(&test), verdict.to_owned(), what.to_owned());
-        TestLine { test, subject, verdict, what, run: None, seconds: 0.1 }
+        TestLine { test, subject, verdict, what, run: None, assertions: BTreeMap::new(), seconds: 0.1 }
     }
 
     /// Returns the exit code for the test.
@@ -220,9 +223,21 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
     (bug, others)
 }
 
-/// Returns the exit code of a sweep with these results, which is that of its worst test.
+/// Returns the exit code of a sweep with these results, which is that of its worst test; at best unknown if it is incomplete.
 pub fn exit(results: &[TestLine]) -> Exit {
-    results.iter().map(TestLine::exit).fold(Exit::Valid, Exit::combine)
+    let best = if never_held(results).is_empty() { Exit::Valid } else { Exit::Unknown };
+    results.iter().map(TestLine::exit).fold(best, Exit::combine)
+}
+
+/// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached what they describe.
+fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
+    let mut held = BTreeMap::<(&str, &str), bool>::new();
+    for line in results {
+        line.assertions
+            .iter()
+            .for_each(|(message, has)| *held.entry((&line.subject.system, message)).or_default() |= has);
+    }
+    held.into_iter().filter(|(_, has_held)| !has_held).map(|(assertion, _)| assertion).collect()
 }
 
 /// Groups the results that are not valid by system, bug and anomaly. Returns the name and the results of each group.
@@ -262,6 +277,9 @@ pub fn summary(results: &[TestLine], smallest: &BTreeMap<String, String>) -> Str
         count("unknown"),
         count("error")
     );
+    for (system, message) in never_held(results) {
+        let _ = writeln!(page, "incomplete: the assertion {message:?} of {system} has held in no run");
+    }
     for (name, lines) in groups(results) {
         let _ = writeln!(page, "\n{} × {name}", lines.len());
         let _ = writeln!(page, "  reproduce:  {}", reproduce_command(&lines));
@@ -311,6 +329,15 @@ mod tests {
             let results = read(sweep.path()).unwrap();
             assert_eq!(groups(&results)[0].0, "invalid  raft with b: linearizable: stale read");
         }
+    }
+
+    #[test]
+    fn an_assertion_must_hold_in_some_run() {
+        let with =
+            |held| TestLine { assertions: [("sold out".to_owned(), held)].into(), ..line(1, "valid", "") };
+        let never = [with(false), line(2, "valid", "")];
+        assert_eq!([exit(&never), exit(&[with(false), with(true)])], [Exit::Unknown, Exit::Valid]);
+        assert!(summary(&never, &BTreeMap::new()).contains("\"sold out\" of raft has held in no run"));
     }
 
     #[test]

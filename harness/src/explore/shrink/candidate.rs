@@ -1,7 +1,7 @@
 //! A run as an explicit list of operations and faults, from which parts can be left out.
 
 use crate::spec::operations::Operations;
-use history::{Event, Fault, History, NodeId, Phase, Time};
+use history::{Fault, NodeId, Time};
 use nemesis::{Intent, PlanStep};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
@@ -36,22 +36,6 @@ impl Display for Candidate {
 }
 
 impl Candidate {
-    /// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them.
-    pub fn faults_of(history: &History) -> Vec<PlanStep> {
-        let (mut main, mut begin, mut faults) = (false, Time::ZERO, Vec::new());
-        for entry in history.entries() {
-            match &entry.event {
-                Event::Phase(phase) => (main, begin) = (*phase == Phase::Main, entry.time),
-                Event::Inject(fault) if main => {
-                    let at = Time::ZERO + entry.time.since(begin);
-                    faults.push(PlanStep::at(at, Intent::Fault((**fault).clone())));
-                }
-                _ => {}
-            }
-        }
-        faults
-    }
-
     /// Returns the number of operations, and the number of faults, among which repairs do not count.
     pub fn size(&self) -> (usize, usize) {
         let faults = self.faults.iter().filter(|step| !step.intent.is_repair()).count();
@@ -154,6 +138,7 @@ fn within(fault: Fault, nodes: u16) -> Option<Fault> {
         Fault::Skew { nodes, jump_ms, rate_ppm } => Fault::Skew { nodes: keep(nodes)?, jump_ms, rate_ppm },
         Fault::Sicken { nodes, illness } => Fault::Sicken { nodes: keep(nodes)?, illness },
         Fault::Press { nodes, pressure } => Fault::Press { nodes: keep(nodes)?, pressure },
+        repair @ Fault::Damage { .. } if repair.is_repair() => repair,
         Fault::Damage { nodes, damage } => Fault::Damage { nodes: keep(nodes)?, damage },
         other @ (Fault::Members { .. } | Fault::Repair { .. }) => other,
     })

@@ -9,10 +9,11 @@
 mod candidate;
 mod found_anomaly;
 mod minimize;
+mod windows;
 
 use crate::check::analyze::Analysis;
 use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
-use crate::spec::{Faults, Input, Operations, Target, TestSpec};
+use crate::spec::{Faults, Input, Operations, Target, TestSpec, faults};
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::TestFile;
 use candidate::Candidate;
@@ -98,6 +99,8 @@ pub struct Search {
     base: Test,
     /// Whether the definition fixes the number of nodes.
     has_roles: bool,
+    /// Whether a check of the definition has found the anomaly.
+    is_rule: bool,
     /// The number of runs that may end without the anomaly before a candidate is given up; `None` to choose it by the
     /// candidate.
     tries: Option<u32>,
@@ -112,7 +115,7 @@ pub struct Search {
     pub runs: u32,
     /// The runs in virtual machines without the anomaly. They would be the same again.
     failed: Vec<Candidate>,
-    /// Parts of the recorded run that may suffice in a virtual machine, the smallest first.
+    /// Parts of the recorded run that may suffice in a virtual machine or for a rule, the smallest first.
     recorded_parts: Vec<Candidate>,
 }
 
@@ -137,7 +140,7 @@ impl Search {
             clients: file.concurrency,
             time: extension::recorded_time_limit(test.spec.time_limit, history),
             operations: Operations::of(history, file.concurrency),
-            faults: Candidate::faults_of(history),
+            faults: faults::recorded_steps(history),
         };
         let without_parts = |spec: &mut TestSpec| {
             *spec = TestSpec {
@@ -145,10 +148,17 @@ impl Search {
                 ..spec.clone().following(Operations::default(), Faults::Default)
             }
         };
+        let only_check = file.application.checks.iter().find(|name| **name == report.checker).cloned();
+        let recorded_parts = match &only_check {
+            Some(_) => windows::around(&whole, report, history),
+            None => found_anomaly::parts_of(&whole, report, &anomaly.name, history),
+        };
+        let test = test.checking_only(only_check);
         Ok(Search {
-            recorded_parts: found_anomaly::parts_of(&whole, report, &anomaly.name, history),
+            recorded_parts,
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
             best: whole,
+            is_rule: file.application.checks.contains(&report.checker),
             has_roles: !file.application.nodes.is_empty(),
             base: test.with(without_parts),
             tries: limits.tries,
@@ -173,6 +183,17 @@ impl Search {
         self.reproduce().map(|first| self.leave_out(first)).is_some()
     }
 
+    /// Repeats the smallest run on a real cluster, where one run with the anomaly may have been luck. Returns how many of how many
+    /// runs showed it; `None` for targets that repeat exactly.
+    pub fn confirm(&mut self) -> Option<(usize, u32)> {
+        if self.base.spec.on.is_deterministic() || self.is_interrupted() {
+            return None;
+        }
+        self.limit += TIME_BUDGET;
+        let shown = (0..DEFAULT_TRIES).filter_map(|_| self.try_out(self.best.clone())).count();
+        (!self.is_over()).then_some((shown, DEFAULT_TRIES))
+    }
+
     /// Returns the message for a search in which the anomaly did not occur again.
     pub fn why_not_reproduced(&self) -> String {
         if self.is_interrupted() {
@@ -188,8 +209,13 @@ impl Search {
     /// Repeats the anomaly with the operations and faults of the recorded run.
     fn reproduce(&mut self) -> Option<FoundAnomaly> {
         let (whole, tries) = (self.best.clone(), self.tries);
-        if self.base.spec.on.is_vm() {
-            return self.reproduce_in_machine(whole.seed);
+        if self.base.spec.on.is_vm() || self.is_rule {
+            self.tries = if self.base.spec.on.is_vm() { tries } else { Some(1) };
+            let first = self.reproduce_in_parts(whole.seed);
+            self.tries = tries;
+            if first.is_some() || self.base.spec.on.is_vm() {
+                return first;
+            }
         }
         self.tries = Some(FIRST_TRIES.max(tries.unwrap_or(0)));
         let first = self.accept(whole);
@@ -199,7 +225,7 @@ impl Search {
 
     /// Repeats the anomaly with one of the parts of the recorded run that may suffice. Each part is tried with one seed before
     /// any is tried with another.
-    fn reproduce_in_machine(&mut self, seed: u64) -> Option<FoundAnomaly> {
+    fn reproduce_in_parts(&mut self, seed: u64) -> Option<FoundAnomaly> {
         let parts = std::mem::take(&mut self.recorded_parts);
         let seeds = (0..FIRST_TRIES_IN_MACHINE).map(|number| seed.wrapping_add(number));
         let mut candidates =

@@ -201,7 +201,7 @@ fn seconds(time: Time) -> f64 {
 
 fn fault(attempt: &FaultAttempt) -> Value {
     json!({
-        "kind": attempt.kind,
+        "kind": attempt.label(),
         "fault": attempt.fault,
         "from": seconds(attempt.at),
         "to": attempt.until.map(seconds),

@@ -36,6 +36,9 @@ def execute(f, key, value):
 
 for line in sys.stdin.buffer:
     operation = json.loads(line)
-    result = execute(operation["f"], str(operation.get("key")), operation.get("value"))
+    f, key, value = operation["f"], operation.get("key"), operation.get("value")
+    if type(value) is dict:  # An operation of scripts/own-operations.
+        key, value = value["key"], [value["old"], value["new"]] if f == "cas" else value.get("new")
+    result = execute(f, str(key), value)
     sys.stdout.buffer.write(f'{{"id":{operation["id"]},"type":{result}}}\n'.encode())
     sys.stdout.buffer.flush()

@@ -1,0 +1,112 @@
+//! `tribunal up` and `tribunal fault`: a cluster that gets its faults by hand.
+
+use super::args::TestArgs;
+use super::args::mapping::FaultArgs;
+use super::exit::Exit;
+use super::terminal::{self, signals};
+use super::test;
+use crate::report::text;
+use crate::run::by_hand::{self, Response, Session};
+use crate::run::{PreparedTest, Reporter, Test};
+use crate::spec::{Faults, Input, TestSpec, setup};
+use cluster::HarnessError;
+use serde_json::json;
+use std::path::Path;
+use systems::{NodeVariables, SystemSpec};
+
+/// Runs a cluster until Ctrl-C, or until `command` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
+/// has failed.
+pub fn up(args: TestArgs, command: Vec<String>) -> Exit {
+    terminal::start_logging();
+    let session = Session { command, ..Session::default() };
+    let (mut test, why) = match prepare(args) {
+        Ok(prepared) => prepared,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    terminal::print(&text::banner(&test.test_file(), why.as_deref(), &test.run_directory.path));
+    test.session = Some(session.clone());
+    let exit = match signals::stop_flag_at_terminal().and_then(|stop| test.run(&mut Announcer, &stop)) {
+        Ok(run) => test::publish(run, false),
+        Err(error) => return terminal::fail(&error, signals::exit_after_error()),
+    };
+    let failed = |why: String, exit| {
+        terminal::fail(&HarnessError::new(format!("run {}", session.command[0]), why), exit)
+    };
+    exit.combine(match session.status.get() {
+        Some(Err(why)) => failed(why.to_string(), Exit::Usage),
+        Some(Ok(status)) if !status.success() => failed(format!("it ended with {status}"), Exit::Invalid),
+        _ => Exit::Valid,
+    })
+}
+
+fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
+    let (spec, why) = test::spec_of(args)?;
+    let refused = |why| Err(HarnessError::new("give faults by hand", why));
+    if spec.faults != Faults::Default || spec.swarm {
+        return refused("`up` takes its faults from `tribunal fault`; for planned ones, use `tribunal test`");
+    }
+    if spec.on.is_deterministic() || matches!(setup::system(&spec)?, SystemSpec::Protocol(_)) {
+        return refused("that needs a system with a definition, on netns, local, docker or ssh");
+    }
+    let workload = spec.workload.clone().or_else(|| Some(workloads::own::NONE.to_owned()));
+    let faults = Faults::Plan(Input::Value(nemesis::Plan::default()));
+    Ok((Test::from(TestSpec { workload, faults, ..spec }).prepare()?, why))
+}
+
+/// Prints the addresses. A line of progress would be in the way of the user's command.
+struct Announcer;
+
+impl Reporter for Announcer {
+    fn warning(&mut self, text: &str) {
+        terminal::warn(text);
+    }
+
+    fn nodes(&mut self, nodes: &[NodeVariables], namespace: Option<&Path>) {
+        terminal::data(|| json!({"nodes": nodes, "namespace": namespace}));
+        for NodeVariables { name, ip, port, .. } in nodes {
+            let ports: String = port.iter().map(|(name, number)| format!("  {name} {number}")).collect();
+            terminal::print(&format!("  {name:12} {ip:15}{ports}\n"));
+        }
+        if let Some(namespace) = namespace.map(Path::display) {
+            terminal::print(&format!(
+                "Only the command after -- reaches them, and root by: nsenter --net={namespace} COMMAND\n"
+            ));
+        }
+        terminal::print("Up until Ctrl-C. Try: tribunal fault kill:one; tribunal fault heal\n");
+    }
+}
+
+/// Sends faults to `tribunal up`, and prints their results. Returns `Exit::Unknown` unless all of them are in force.
+pub fn fault(args: &FaultArgs) -> Exit {
+    let run = args.run.clone().unwrap_or_else(|| args.store.join("latest"));
+    let responses = match by_hand::request(&run, &args.faults.join(",").to_lowercase()) {
+        Ok(responses) => responses,
+        Err(why) => {
+            let error = HarnessError::new(format!("send a fault to {}", run.display()), why);
+            let advice = "Start the cluster with `tribunal up`, as the same user; if that is elsewhere, name its directory with --run.";
+            return terminal::fail(&error.advise(advice), Exit::Usage);
+        }
+    };
+    let print = |response: &Response| {
+        let (line, exit) = match response {
+            Response::Installed { fault, evidence } => {
+                (format!("{fault}: installed: {evidence}"), Exit::Valid)
+            }
+            Response::Waiting { fault } => {
+                (format!("{fault}: in force, but nothing was sent there yet"), Exit::Valid)
+            }
+            Response::Skipped { fault, evidence } => (format!("{fault}: skipped: {evidence}"), Exit::Unknown),
+            Response::Doubtful { fault, evidence } => {
+                (format!("{fault}: doubtful: {evidence}"), Exit::Unknown)
+            }
+            Response::Refused { error } => {
+                return terminal::fail(&HarnessError::new("inject this", error), Exit::Usage);
+            }
+            Response::Done => return Exit::Valid,
+        };
+        terminal::data(|| json!(response));
+        terminal::print(&(line + "\n"));
+        exit
+    };
+    responses.iter().map(print).fold(Exit::Valid, Exit::combine)
+}

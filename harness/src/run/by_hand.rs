@@ -1,0 +1,245 @@
+//! Faults that the user requests while a cluster runs: `tribunal up` listens on a socket in its run directory, and
+//! `tribunal fault` sends it a list of faults. They are injected and recorded like those of a plan.
+
+use crate::check::rules::environment;
+use crate::spec::rules::client_variables;
+use crate::spec::{TestSpec, faults};
+use cluster::{Abilities, Cluster, HarnessError};
+use history::naming::with_nodes;
+use history::{Event, Fault, Injection, Rng, Time};
+use nemesis::{Intent, Plan, PlanStep};
+use serde::{Deserialize, Serialize};
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::{Duration, Instant};
+use systems::{SystemSpec, Variables};
+
+/// The variable with the run directory, for the command of `tribunal up`.
+pub const RUN_VARIABLE: &str = "TRIBUNAL_RUN";
+const SOCKET: &str = "faults.socket";
+/// The request that repairs all faults.
+const HEAL: &str = "heal";
+/// How long a caller waits for the evidence of a link fault. That needs traffic, which the caller may send only later.
+const EVIDENCE_TIME: Duration = Duration::from_millis(700);
+
+/// What the user does while the cluster runs.
+#[derive(Debug, Clone, Default)]
+pub struct Session {
+    /// The command with whose end the main phase ends; empty if there is none.
+    pub command: Vec<String>,
+    /// How it has ended.
+    pub status: Arc<OnceLock<io::Result<ExitStatus>>>,
+}
+
+/// A line of the response to a request.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase", tag = "result")]
+pub enum Response {
+    Installed {
+        fault: String,
+        evidence: String,
+    },
+    /// The links are changed, but nothing has used them yet.
+    Waiting {
+        fault: String,
+    },
+    Skipped {
+        fault: String,
+        evidence: String,
+    },
+    Doubtful {
+        fault: String,
+        evidence: String,
+    },
+    Refused {
+        error: String,
+    },
+    Done,
+}
+
+/// Calls `action` with a path of the socket of a run. The path of the directory itself may be too long for an address.
+fn with_socket<T>(run: &Path, action: impl FnOnce(PathBuf) -> io::Result<T>) -> io::Result<T> {
+    let directory = File::open(run)?;
+    action(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()).into())
+}
+
+/// Sends a list of faults to the run in this directory, and waits for their results.
+///
+/// # Errors
+/// If it does not listen, or ends before it has responded.
+pub fn request(run: &Path, list: &str) -> io::Result<Vec<Response>> {
+    let mut stream = with_socket(run, UnixStream::connect)?;
+    writeln!(stream, "{}", list.replace('\n', " "))?;
+    let lines = BufReader::new(stream).lines().map(|line| Ok(serde_json::from_str(&line?)?));
+    let mut responses = lines.collect::<io::Result<Vec<Response>>>()?;
+    let is_whole = responses.pop_if(|last| matches!(last, Response::Done)).is_some();
+    if is_whole { Ok(responses) } else { Err(io::Error::other("the run has ended meanwhile")) }
+}
+
+/// The listening side. It serves one caller at a time.
+pub struct ByHand {
+    listener: UnixListener,
+    run: PathBuf,
+    test: (TestSpec, SystemSpec, Abilities),
+    rng: Rng,
+    session: Session,
+    caller: Option<Caller>,
+    /// Keeps the thread alive whose network namespace was announced.
+    _beside_clients: mpsc::Sender<()>,
+}
+
+struct Caller {
+    stream: UnixStream,
+    since: Instant,
+    /// Its faults that have no result yet.
+    open: Vec<Fault>,
+}
+
+impl Caller {
+    fn send(&mut self, response: &Response) {
+        let _gone = serde_json::to_string(response).map(|line| writeln!(self.stream, "{line}"));
+    }
+}
+
+impl ByHand {
+    /// Listens in the directory `run`, calls `announce` with the nodes and the network namespace of clients if that is another one,
+    /// and starts the command of the session.
+    ///
+    /// # Errors
+    /// If the socket cannot be created.
+    pub fn start(
+        session: Session,
+        (spec, system): (&TestSpec, &SystemSpec),
+        cluster: &dyn Cluster,
+        run: &Path,
+        announce: impl FnOnce(&Variables, Option<PathBuf>),
+    ) -> Result<ByHand, HarnessError> {
+        let failed = |why: io::Error| HarnessError::new("listen for `tribunal fault`", why);
+        let run = run.canonicalize().map_err(failed)?;
+        let variables = if let SystemSpec::Defined(it) = system {
+            client_variables(it, &cluster.addresses(), &run)
+        } else {
+            None
+        };
+        let variables = variables.ok_or_else(|| failed(io::Error::other("no node is running")))?;
+        let listener = with_socket(&run, UnixListener::bind).map_err(failed)?;
+        listener.set_nonblocking(true).map_err(failed)?;
+        let ((alive, ended), (report, thread)) = (mpsc::channel(), mpsc::channel());
+        cluster.spawn_beside_clients(Box::new(move || {
+            let _ended = (report.send(fs::read_link("/proc/thread-self")), ended.recv());
+        }));
+        let namespace = thread
+            .recv()
+            .ok()
+            .and_then(Result::ok)
+            .map(|thread| Path::new("/proc").join(thread).join("ns/net"));
+        announce(
+            &variables,
+            namespace.filter(|it| fs::read_link(it).ok() != fs::read_link("/proc/self/ns/net").ok()),
+        );
+        if let Some((program, arguments)) = session.command.split_first() {
+            let (mut command, status) = (Command::new(program), Arc::clone(&session.status));
+            command.args(arguments).envs(environment(&variables)).env(RUN_VARIABLE, &run);
+            linux::process::kill_on_parent_exit(&mut command);
+            cluster.spawn_beside_clients(Box::new(move || drop(status.set(command.status()))));
+        }
+        let (test, rng) =
+            ((spec.clone(), system.clone(), cluster.abilities()), Rng::new(spec.seed.unwrap_or(0)));
+        Ok(ByHand {
+            listener,
+            run,
+            test,
+            rng: rng.split("by hand"),
+            session,
+            caller: None,
+            _beside_clients: alive,
+        })
+    }
+
+    /// Returns whether the command has ended.
+    pub fn is_over(&self) -> bool {
+        self.session.status.get().is_some()
+    }
+
+    /// Returns the steps that the next caller requests, due `at` once. `repairs` are those of all faults so far.
+    pub fn next_request<'f>(&mut self, at: Time, repairs: impl Iterator<Item = &'f Fault>) -> Plan {
+        let is_link = |fault: &Fault| matches!(fault, Fault::Cut { .. } | Fault::Impair { .. });
+        let is_served = |it: &mut Caller| {
+            it.open.is_empty() || it.open.iter().all(is_link) && it.since.elapsed() > EVIDENCE_TIME
+        };
+        if let Some(mut caller) = self.caller.take_if(is_served) {
+            for fault in std::mem::take(&mut caller.open) {
+                caller.send(&Response::Waiting { fault: self.named(&fault) });
+            }
+            caller.send(&Response::Done);
+        }
+        let accepted = self.caller.is_none().then(|| self.listener.accept().ok()).flatten();
+        let Some((stream, _)) = accepted else { return Plan::default() };
+        let mut list = String::new();
+        let read = stream.set_read_timeout(Some(EVIDENCE_TIME));
+        let read = read.and_then(|()| BufReader::new(&stream).take(1 << 16).read_line(&mut list));
+        let mut caller = Caller { stream, since: Instant::now(), open: Vec::new() };
+        let intents = match (read, list.trim()) {
+            (Err(why), _) => Err(why.to_string()),
+            (_, HEAL) => Ok(repairs.cloned().map(Intent::Fault).collect()),
+            (_, list) => list.split(',').map(|item| self.intent(item)).collect(),
+        };
+        let intents: Vec<Intent> =
+            intents.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
+        self.caller = Some(caller);
+        Plan(intents.into_iter().map(|intent| PlanStep::at(at, intent)).collect())
+    }
+
+    /// Draws the intent for one item of a list.
+    fn intent(&mut self, item: &str) -> Result<Intent, String> {
+        let (spec, system, abilities) = &self.test;
+        let choices = faults::parse_list(item, system, abilities)?;
+        faults::check_requests(&choices, None, (spec, system), spec.nodes.unwrap_or_default(), abilities)?;
+        faults::check_leader(system, &choices).map_err(|error| error.why)?;
+        let fault = self.rng.pick(&choices).filter(|it| it.when.is_none() && item != "all");
+        let fault =
+            fault.ok_or_else(|| format!("{item}: name a fault without `@`, such as kill:one, or {HEAL}"))?;
+        match faults::unsupported(fault.kind, abilities).filter(|_| fault.own_name().is_none()) {
+            Some(why) => Err(format!("{item}: {why}")),
+            None => Ok(fault.intent(&mut self.rng)),
+        }
+    }
+
+    fn named(&self, fault: &Fault) -> String {
+        with_nodes(&self.test.1.application().roles.names(), || fault.to_string())
+    }
+
+    /// Passes the result of a fault on to its caller.
+    pub fn observe(&mut self, event: &Event) {
+        let (Event::Inject(requested) | Event::Injected { fault: requested, .. }) = event else { return };
+        let fault = self.named(requested);
+        let Some(caller) = &mut self.caller else { return };
+        let Event::Injected { result, .. } = event else { return caller.open.push((**requested).clone()) };
+        let is_its = caller
+            .open
+            .iter()
+            .position(|open| *open == **requested)
+            .map(|at| caller.open.remove(at))
+            .is_some();
+        match (**result).clone() {
+            Injection::Skipped(evidence) => caller.send(&Response::Skipped { fault, evidence }),
+            // The late evidence of an earlier request.
+            _ if !is_its => {}
+            Injection::Installed(evidence) => {
+                caller.send(&Response::Installed { fault, evidence: evidence.0 })
+            }
+            Injection::Doubtful(evidence) => caller.send(&Response::Doubtful { fault, evidence }),
+        }
+    }
+}
+
+impl Drop for ByHand {
+    fn drop(&mut self) {
+        let _missing = fs::remove_file(self.run.join(SOCKET));
+    }
+}
