@@ -1,5 +1,8 @@
 //! Applications: roles, operations and checks of the user, and test suites.
 
+mod compose;
+mod faults;
+
 use crate::containers::static_program;
 use crate::ssh_hosts::SshHosts;
 use crate::system_targets::PythonImage;
@@ -14,7 +17,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-const VOTES: &str = include_str!("applications/votes.toml");
+pub const VOTES: &str = include_str!("applications/votes.toml");
 const CHECKS: [&str; 6] = [
     "no vote counts twice",
     "the total is that of the votes",
@@ -24,14 +27,14 @@ const CHECKS: [&str; 6] = [
     "assertions",
 ];
 /// A short run without faults. No operation times out on a busy machine.
-const QUIET: &str =
+pub const QUIET: &str =
     "--on local --nemesis none --time-limit 2s --rate 40 --timeout 30s --seed 5 --fail-fast=false";
 
 /// A directory with an application and its runs.
-struct Project(TempDir);
+pub struct Project(pub TempDir);
 
 impl Project {
-    fn votes(definition: &str) -> Project {
+    pub fn votes(definition: &str) -> Project {
         // SSH hosts have the files of this machine, except those in /tmp.
         let project = Project(TempDir::new_in("/var/tmp").expect("there is a temporary directory"));
         project.write("app.toml", definition);
@@ -45,29 +48,29 @@ impl Project {
         project
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
-    fn write(&self, name: &str, text: &str) {
+    pub fn write(&self, name: &str, text: &str) {
         fs::write(self.path(name), text).expect("the directory is ours");
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub fn command(&self, line: &str) -> Command {
         let mut command = tribunal(&line.split(' ').collect::<Vec<_>>(), &self.path("store"));
         command.current_dir(self.0.path());
         command
     }
 
     #[track_caller]
-    fn expect(&self, code: i32, line: &str) -> ProgramResult {
+    pub fn expect(&self, code: i32, line: &str) -> ProgramResult {
         let ended = ProgramResult::of(self.command(line).output().expect("the program starts"));
         assert_eq!(ended.code, Some(code), "{line}: {}", ended.transcript());
         ended
     }
 
     /// Returns the reports of the latest run by their checkers.
-    fn reports(&self) -> BTreeMap<String, Value> {
+    pub fn reports(&self) -> BTreeMap<String, Value> {
         let verdict = json_file(&self.path("store/latest/verdict.json"));
         let reports = verdict["reports"].as_array().into_iter().flatten();
         reports
@@ -94,6 +97,11 @@ fn mistakes_in_roles_and_rules_are_refused_before_anything_starts() {
         ("log = \"PANIC\"", "log = \"(\"", "", "the check \"no panic\" in line 51"),
         ("\"unique\"", "\"uniqe\"", "", "line 25"),
         ("", "", " --nemesis kill:wbe", "roles: store, web"),
+        ("", "", " --nemesis partition:clients/web", "only with --on netns"),
+        ("[[check]]", "[[checks]]", "", "`workloads`, `check`"),
+        ("{{ settings.twice }}", "{{ settings.twiec }}", "", "settings are: store, twice"),
+        ("{{ settings.twice }}", "{{ settings.twiec }}", "", "app.toml: line "),
+        ("{{ settings.twice }}", "{{ 1 if settings.twice else 0 }}", " --set twice=no", "use true or false"),
         ("", "", " --nodes 5", "--nodes web=3"),
         ("", "", " --nodes wbe=3", "nodes.web"),
         ("", "", " --workload pols", "did you mean \"polls\""),
@@ -138,7 +146,9 @@ fn a_sound_application_passes_every_kind_of_check() {
     );
     let doctor = project.expect(0, "doctor app.toml --on local").out;
     assert!(
-        ["no vote counts twice: holds", "vote {", "count {"].iter().all(|step| doctor.contains(step)),
+        ["no vote counts twice: holds", "each poll is a counter: holds", "vote {", "count {"]
+            .iter()
+            .all(|step| doctor.contains(step)),
         "{doctor}"
     );
     assert!(
@@ -186,6 +196,18 @@ fn every_kind_of_check_finds_a_planted_bug_and_a_copied_run_starts_no_command() 
 
 #[test]
 #[ignore = "real: needs Python"]
+fn a_worker_that_cannot_start_and_a_missing_model_are_mistakes_and_no_anomalies() {
+    let worker =
+        format!("{VOTES}\n[[process]]\nname = 'worker'\nrole = 'web'\nstart = ['sh', 'wroker.sh']\n");
+    let ended = Project::votes(&worker).expect(255, &format!("test app.toml {QUIET}"));
+    assert!(ended.err.contains("wroker.sh"), "{}", ended.err);
+    let model = format!("{VOTES}\n[[check]]\nname = 'other'\nmodel = ['python3', 'modle.py']\n");
+    let ended = Project::votes(&model).expect(2, "doctor app.toml --on local");
+    assert!(ended.err.contains("\"other\" in line") && ended.err.contains("modle.py"), "{}", ended.err);
+}
+
+#[test]
+#[ignore = "real: needs Python"]
 fn a_check_that_fails_or_hangs_is_never_a_violation() {
     let with = |checks: &[&str]| {
         let sections =
@@ -198,6 +220,9 @@ fn a_check_that_fails_or_hangs_is_never_a_violation() {
         ("when = 'history'\ncommand = ['echo', 'OK']", "add output"),
         ("when = 'history'\ncommand = ['yes']", "printed more than"),
         ("when = 'eventually'\nwithin = 0\ncommand = ['no-such-program']", "No such file"),
+        ("when = 'eventually'\nwithin = 0\ncommand = ['echo', '(0 rows)']", "without any operation"),
+        ("command = ['sh', '-c', 'echo all $(wc -l <$0) are fine', '{{ history }}']", "\"all 0 are fine\""),
+        ("model = ['python3', 'votes.py', 'model']\noperations = ['count']", "did not get \"vote\""),
         ("model = ['python3', '-c', 'input(); 1/0']", "ZeroDivisionError"),
         ("model = ['sleep', '600']\ntimeout = 1", "flushed no line"),
         ("model = ['cat']", "instead of a JSON list"),
@@ -341,4 +366,20 @@ fn soak_the_shop_sells_a_seat_twice_and_ships_an_order_twice() {
     let events = project.events_of("no seat is sold twice");
     assert_eq!(events.iter().filter(|event| event.contains("→ front buy {")).count(), 2, "{events:?}");
     assert!(events.iter().any(|event| event.starts_with("inject pause app")), "{events:?}");
+}
+
+#[test]
+#[ignore = "soak: shrinks a run of the shop"]
+fn soak_a_seat_that_is_sold_twice_is_shrunk_to_a_few_operations() {
+    let project = Project::shop();
+    project.write("plan.json", &pauses_of_the_shop(15));
+    project.expect(1, "test shop.toml --on netns --plan plan.json --time-limit 60s --fail-fast");
+    project.expect(0, "shrink store/latest --time-budget 4m");
+    let (verdict, rule) = (json_file(&project.path("store/latest/verdict.json")), "no seat is sold twice");
+    assert_eq!(project.reports()[rule]["verdict"], "invalid");
+    let operations = json_file(&project.path("store/latest/operations.json"));
+    assert!(
+        operations["main"].as_array().unwrap().len() <= 10
+            && verdict["faults"].as_array().unwrap().len() <= 2
+    );
 }

@@ -209,7 +209,7 @@ fn options_without_effect_on_the_target_are_refused() {
         refused(args, 254, what);
     }
     refused(&["test", "Rafd"], 254, "did you mean \"raft\"?");
-    refused(&["test", "mongodb"], 254, "tribunal init DIR");
+    refused(&["test", "cassandra"], 254, "tribunal init DIR");
     refused(&["test", "etcd", "--on", "sim"], 254, "--on netns");
 }
 

@@ -20,6 +20,7 @@ mod edges;
 mod false_alarms;
 mod fault_plan;
 mod faults;
+mod findings;
 mod formats;
 mod golden;
 mod imports;

@@ -333,29 +333,6 @@ fn redis_loses_nothing_without_faults() {
     check_short_run(&format!("test {} {options}", definition.display()));
 }
 
-/// Runs every command in the section on findings, and compares the results with those that the page states.
-#[test]
-#[ignore = "soak: runs every documented finding"]
-fn soak_documented_findings_are_found() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let page = include_str!("../../../docs/findings.md");
-    let blocks = page.split("```sh findings\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let mut verdicts = [0, 0];
-    for line in blocks.flat_map(str::lines) {
-        let (command, expected) = line.split_once('#').expect("the expected result is in a comment");
-        let args: Vec<&str> = command.split_whitespace().skip(1).collect();
-        let ended = run(&args, store.path());
-        let (code, anomaly) = match expected.trim().split_once(": ") {
-            Some(("INVALID", anomaly)) => (1, anomaly),
-            _ => (0, "VALID"),
-        };
-        assert_eq!(ended.code, Some(code), "{line}: {}", ended.transcript());
-        assert!(ended.out.contains(anomaly), "{line}: {}", ended.transcript());
-        verdicts[code as usize] += 1;
-    }
-    assert_eq!(verdicts, [9, 8], "the page has this many valid and invalid runs");
-}
-
 #[test]
 #[ignore = "soak: needs Consul"]
 fn soak_consul_is_linearizable_with_consistent_reads() {

@@ -1,0 +1,114 @@
+//! A Compose file as it is.
+
+use super::Project;
+use crate::containers::docker;
+use crate::system_targets::PythonImage;
+use crate::test_program::{json_file, wait_at_most};
+use std::fs;
+use std::process::Stdio;
+
+const FILE: &str = include_str!("compose.yml");
+
+fn project(image: &PythonImage, file: &str) -> Project {
+    let project = Project::votes("");
+    project.write("docker-compose.yml", file);
+    project.write("Dockerfile", &format!("FROM {}\nCOPY votes.py /\n", image.0));
+    project.write("test_votes.py", include_str!("test_votes.py"));
+    project
+}
+
+/// Returns the containers, networks, volumes and images of the runs of a process.
+fn objects_of(pid: u32) -> Vec<String> {
+    let lists = [
+        ["container", "ls", "--all"],
+        ["network", "ls", "--no-trunc"],
+        ["volume", "ls", "--quiet"],
+        ["image", "ls", "--all"],
+    ];
+    let all = lists.map(|list| docker(&list)).join("\n");
+    all.split_whitespace()
+        .filter(|word| word.starts_with(&format!("tribunal-{pid}-")))
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+#[ignore = "real: needs Docker with Compose, and pytest"]
+fn containers_of_a_compose_file_show_a_retry_that_is_not_idempotent() {
+    let image = PythonImage::make();
+    let project = project(&image, FILE);
+    let pause =
+        |at: u32| format!(r#"[{at}.5, {{"pause": {{"these": [1]}}}}], [{}, {{"repair": "pause"}}]"#, at + 4);
+    project.write(
+        "plan.json",
+        &format!("[{}]", Vec::from_iter((0..10).map(|round| pause(5 * round))).join(",")),
+    );
+    let test = "test --compose docker-compose.yml --plan plan.json --time-limit 50s -- pytest";
+    let mut test = project.command(test).stdout(Stdio::null()).spawn().unwrap();
+    assert_eq!(test.wait().unwrap().code(), Some(1));
+    let story = project.reports()["the command succeeds"]["anomalies"][0]["story"].to_string();
+    assert!(story.contains("AssertionError: assert 30"), "{story}");
+    assert_eq!(
+        json_file(&project.path("store/latest/test.json"))["application"]["nodes"].to_string(),
+        r#"["store","web1","web2"]"#
+    );
+    assert_eq!(objects_of(test.id()), [""; 0]);
+}
+
+#[test]
+#[ignore = "soak: starts a Compose file several times"]
+fn soak_no_containers_of_a_compose_file_are_left_after_a_kill_and_no_volume_of_the_user_is_removed() {
+    let image = PythonImage::make();
+    let volume = format!("votes-data-{}", std::process::id());
+    let project = project(&image, &FILE.replace("votes-data", &volume));
+    docker(&["volume", "create", &volume]);
+    // During the build, during the start, and under faults.
+    for awaited in ["-default", "-n1", ""] {
+        let mut test =
+            project.command("test docker-compose.yml -- true").stdout(Stdio::null()).spawn().unwrap();
+        wait_at_most(300, "it has come so far", || match awaited {
+            "" => fs::read_to_string(project.path("store/latest/history.jsonl"))
+                .is_ok_and(|it| it.contains("injected")),
+            name => objects_of(test.id()).iter().any(|it| it.ends_with(name)),
+        });
+        test.kill().unwrap();
+        test.wait().unwrap();
+        wait_at_most(60, "nothing is left", || objects_of(test.id()).is_empty());
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        assert_eq!(objects_of(test.id()), [""; 0], "{awaited}");
+    }
+    assert_eq!(docker(&["volume", "rm", &volume]), volume);
+}
+
+#[test]
+#[ignore = "soak: starts a Compose file several times"]
+fn soak_containers_of_a_compose_file_get_operations_faults_by_hand_and_their_restart_policies() {
+    let image = PythonImage::make();
+    let project = project(&image, FILE);
+    project.expect(0, "init --compose docker-compose.yml");
+    let script = r#"set -e; reaches() { timeout $2 python3 votes.py request $1 total; }
+        test "$(docker exec $(docker ps -qf name=tribunal-$PPID-.*-n1) python3 -c 'import os; print(os.environ["PRICE"])')" = '$5'
+        $1 fault partition:clients/web3; if reaches $TRIBUNAL_HOST_WEB3 1; then exit 9; fi; $1 fault heal
+        $1 fault kill:web3; $1 fault heal; reaches $TRIBUNAL_HOST_WEB3 60
+        kill -9 $(docker inspect -f '{{.State.Pid}}' $(docker ps -qf name=tribunal-$PPID-.*-n2))
+        for attempt in $(seq 60); do sleep 1; reaches $TRIBUNAL_HOST_WEB1 5 && exit 0; done; exit 8"#;
+    project.write("steps.sh", script);
+    let ended = project.expect(
+        0,
+        &format!("up tribunal.toml --nodes web=3 -- sh steps.sh {}", env!("CARGO_BIN_EXE_tribunal")),
+    );
+    assert!(ended.err.contains("as its restart policy says"), "{}", ended.transcript());
+
+    let (written, rest) = (
+        fs::read_to_string(project.path("tribunal.toml")).unwrap(),
+        super::VOTES.split_once("[client]").unwrap().1,
+    );
+    let rest = rest.split("[[check]]\nname = \"no panic\"").next().unwrap();
+    project.write("tribunal.toml", &format!("{written}[client]\nrole = 'web'\nport = 7000{rest}"));
+    project.expect(0, "doctor tribunal.toml");
+    project.expect(
+        0,
+        "test tribunal.toml --nemesis pause:web,partition:web/store --time-limit 8s --rate 40 --timeout 30s",
+    );
+    assert!(project.expect(254, "test tribunal.toml --on netns").err.contains("needs --on docker"));
+}
