@@ -215,19 +215,17 @@ impl Connection {
                 }
                 Err(contradiction(&path))
             }
-            Call::Cas { key, expected: None, new } => self
-                .create(&register(*key), &self.options.value_bytes.text(new.0))
-                .await
-                .map(|()| Reply::Done),
-            Call::Cas { key, expected: Some(expected), new } => {
-                let path = register(*key);
+            Call::Cas { key, expected, new } => {
+                let (path, data) = (register(*key), self.options.value_bytes.text(new.0));
+                let Some(expected) = expected else {
+                    return self.create(&path, &data).await.map(|()| Reply::Done);
+                };
                 let found = self.get(&path).await;
                 // The value that is found may be stale. Then the version is, too.
                 match found.map_err(Failure::definite)? {
-                    Some((found, version)) if found == *expected => self
-                        .set(&path, &self.options.value_bytes.text(new.0), version)
-                        .await
-                        .map(|_| Reply::Done),
+                    Some((found, version)) if found == *expected => {
+                        self.set(&path, &data, version).await.map(|_| Reply::Done)
+                    }
                     _ => Err(Failure::Refused(error::BAD_VERSION)),
                 }
             }
