@@ -22,7 +22,7 @@ pub struct Tether {
 
 impl Tether {
     /// Ties a process group to this process, so that it is killed at the latest when this process ends. `leader` is the
-    /// child of this process that leads the group. The calling thread must live as long as the result.
+    /// child of this process that leads the group, or 0 for a new group. The calling thread must live as long as the result.
     ///
     /// # Errors
     /// If there is no such group in this session, or no `/bin/sh`, which waits for the end of this process and kills the group.
@@ -37,6 +37,18 @@ impl Tether {
         // If the node is paused, the shell is stopped as well and must be woken.
         process::resume_on_parent_exit(&mut shell);
         Ok(Tether { shell: shell.spawn()?, line: Some(line) })
+    }
+
+    /// Starts a command in a new process group that is tied to this process from its beginning, so that no kill comes too early.
+    /// Without a shell there is no tether, and only the processes that the command starts may be left.
+    ///
+    /// # Errors
+    /// If the command cannot be started.
+    pub fn spawn(command: &mut Command) -> io::Result<(Child, Option<Tether>)> {
+        let tether = Tether::hold(0).ok();
+        process::kill_on_parent_exit(command);
+        let group = tether.as_ref().map_or(0, |tether| tether.shell.id().cast_signed());
+        Ok((command.process_group(group).spawn()?, tether))
     }
 }
 

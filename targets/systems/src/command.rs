@@ -6,9 +6,8 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::Signal;
 use std::fs::File;
 use std::io::{self, Read, Seek};
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -40,18 +39,6 @@ pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Starts a command in a process group that is killed when the tether is dropped, or this process ends.
-///
-/// # Errors
-/// If it cannot be started.
-pub fn spawn_tethered(command: &mut Command) -> io::Result<(Child, Option<Tether>)> {
-    process::kill_on_parent_exit(command);
-    let child = command.process_group(0).spawn()?;
-    // Without a shell, only the processes that the command starts may be left.
-    let tether = Tether::hold(child.id()).ok();
-    Ok((child, tether))
-}
-
 /// Runs a command for at most `limit`. With `stop`, it runs for the harness: it ends when that becomes true, and leaves no process
 /// behind. Without, it is part of a node.
 ///
@@ -64,11 +51,8 @@ pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> 
     let file = || -> io::Result<File> { Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into()) };
     let (output, errors) = (file().map_err(failed)?, file().map_err(failed)?);
     command.stdout(output.try_clone().map_err(failed)?).stderr(errors.try_clone().map_err(failed)?);
-    let spawned = if stop.is_some() {
-        spawn_tethered(&mut command)
-    } else {
-        command.spawn().map(|child| (child, None))
-    };
+    let spawned =
+        if stop.is_some() { Tether::spawn(&mut command) } else { command.spawn().map(|child| (child, None)) };
     let ((mut child, _tether), begin) = (spawned.map_err(failed)?, Instant::now());
     let is_too_long = |file: &File| file.metadata().is_ok_and(|file| file.len() > MAX_OUTPUT);
     loop {

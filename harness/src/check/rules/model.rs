@@ -116,7 +116,7 @@ pub fn check(
     let (mut command, mut errors) =
         (look::prepare(check, variables, None)?, tempfile::tempfile().map_err(failed)?);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone().map_err(failed)?);
-    let (mut child, tether) = command::spawn_tethered(&mut command).map_err(failed)?;
+    let (mut child, tether) = linux::tether::Tether::spawn(&mut command).map_err(failed)?;
     let (mut input, output) =
         child.stdin.take().zip(child.stdout.take()).ok_or("the model has no standard input")?;
     let ((requests, to_write), (written, responses)) = (mpsc::channel::<String>(), mpsc::channel());

@@ -30,8 +30,9 @@ def store(command, *numbers):
     elif command == "count":
         return sum(poll == numbers[0] for poll, _ in votes)
     elif opened.is_set():
-        twice = args[1].lower() == "true" and len(votes) % 20 == 5
-        votes.extend([numbers] * (1 + twice))
+        twice = args[1].lower() == "true" and len(votes) % 20 == 0
+        # The first vote, and many copies: on a busy machine, few votes arrive before the last count.
+        votes.extend([numbers] * (1 + 50 * twice))
         assertion = {"hit": True, "must_hit": True, "assert_type": "always", "message": "one row", "condition": not twice}
         with open(os.environ.get("ANTITHESIS_SDK_LOCAL_OUTPUT", os.devnull), "a") as file:
             print(json.dumps({"antithesis_assert": assertion}), file=file)
