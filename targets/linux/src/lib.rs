@@ -21,3 +21,4 @@ pub mod sync_counter;
 pub mod terminal;
 pub mod tether;
 pub mod virtual_machine;
+pub mod virtual_time;

@@ -1,0 +1,72 @@
+//! Runs unmodified programs in virtual time, one thread at a time, so that a seed repeats them exactly.
+//!
+//! A [`Sandbox`] is one program with all its threads and child processes. A seccomp filter stops the system calls that wait, read
+//! the time or return random bytes, and the thread that owns the sandbox handles them as their tracer. One thread runs until it
+//! waits; the seed chooses the next. When all wait, [`Sandbox::run`] returns, and its caller decides how much time passes. So
+//! computing takes no time. Files and pipes are the kernel's.
+//!
+//! A thread that sleeps in any other system call is interrupted, and repeats the call a little later. A thread that spins
+//! without a system call can be stopped only at an arbitrary point: [`Sandbox::inexact`] reports that.
+
+#[cfg(not(target_arch = "x86_64"))]
+mod unsupported;
+#[cfg(target_arch = "x86_64")]
+mod x86_64;
+
+#[cfg(not(target_arch = "x86_64"))]
+pub use unsupported::{Sandbox, Supervisor};
+#[cfg(target_arch = "x86_64")]
+pub use x86_64::{Sandbox, Supervisor};
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitStatus;
+
+/// Every wait ends at a multiple of this many nanoseconds. So a few more readings of the clock, which each take one, do not
+/// shift later events.
+pub const RESOLUTION: u64 = 10_000;
+
+/// The variable that names the directory of [`Program::data`].
+pub const DATA_VARIABLE: &str = "TRIBUNAL_DATA";
+
+/// What a sandbox runs.
+#[derive(Debug, Clone, Default)]
+pub struct Program {
+    /// The absolute path of the program, and its arguments.
+    pub command: Vec<OsString>,
+    /// The whole environment, apart from [`DATA_VARIABLE`].
+    pub environment: Vec<(OsString, OsString)>,
+    /// The working directory. It has the same path in every sandbox.
+    pub data: PathBuf,
+    /// What stays visible although it is in `/tmp`, which is otherwise empty.
+    pub visible: Vec<PathBuf>,
+    /// The process id, from 2 to 30,000.
+    pub pid: u32,
+}
+
+/// The clocks of a sandbox, in nanoseconds.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Clocks {
+    /// The monotonic clock. It must never go back.
+    pub monotonic: u64,
+    /// What the time of day, counted from 1970, is ahead of it.
+    pub wall_offset: u64,
+}
+
+/// What a program has written.
+#[derive(Debug, Default)]
+pub struct Output {
+    /// Its standard output.
+    pub data: Vec<u8>,
+    /// Its standard error.
+    pub errors: Vec<u8>,
+}
+
+/// Why [`Sandbox::run`] has returned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// All threads wait for input, or until the monotonic clock shows this; `u64::MAX` if none has a time limit.
+    Waiting(u64),
+    /// The first process has ended.
+    Exited(ExitStatus),
+}

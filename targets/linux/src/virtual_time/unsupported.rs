@@ -1,0 +1,51 @@
+//! The interface of virtual time on processors that it does not support.
+
+use super::{Clocks, Output, Program, State};
+use history::Rng;
+use std::convert::Infallible;
+
+/// Starts sandboxes on x86-64. On this processor there is no value of this type.
+#[derive(Debug)]
+pub struct Supervisor(Infallible);
+
+/// A program in virtual time on x86-64. On this processor there is no value of this type.
+#[derive(Debug)]
+pub struct Sandbox(Infallible);
+
+#[expect(missing_docs, reason = "the methods are those for x86-64, and exist so that callers compile")]
+impl Supervisor {
+    pub fn check_support() -> Result<(), String> {
+        Supervisor::new().map(drop)
+    }
+
+    pub fn new() -> Result<Supervisor, String> {
+        Err(format!("virtual time needs an x86-64 processor, and this is {}", std::env::consts::ARCH))
+    }
+
+    pub fn spawn(&mut self, _: &Program, _: &Rng) -> Result<Sandbox, String> {
+        match self.0 {}
+    }
+
+    pub fn inexact(&self) -> Option<String> {
+        match self.0 {}
+    }
+}
+
+#[expect(missing_docs, reason = "the methods are those for x86-64, and exist so that callers compile")]
+impl Sandbox {
+    pub fn write(&mut self, _: &[u8]) {}
+
+    pub fn close_input(&mut self) {}
+
+    pub fn signal(&mut self, _: i32) {}
+
+    pub fn reseed(&mut self, _: &Rng) {}
+
+    pub fn run(&mut self, _: Clocks, _: &mut Output) -> Result<State, String> {
+        match self.0 {}
+    }
+
+    pub fn inexact(&self) -> Option<String> {
+        match self.0 {}
+    }
+}

@@ -1,0 +1,132 @@
+//! The threads and processes of a sandbox, and what they wait for.
+
+use super::tracee::{Registers, Tracee};
+use history::Rng;
+use std::os::fd::OwnedFd;
+
+pub const NEVER: u64 = u64::MAX;
+
+#[derive(Debug)]
+pub struct Process {
+    /// Its first thread.
+    pub leader: Tracee,
+    pub handle: OwnedFd,
+    /// Its random bytes.
+    pub rng: Rng,
+    /// The clocks that were last written into its memory.
+    pub clocks: Option<[u64; 3]>,
+    /// The thread that has called `vfork`, and waits until this process executes a program or ends.
+    pub suspends: Option<Tracee>,
+}
+
+#[derive(Debug)]
+pub struct Thread {
+    pub tracee: Tracee,
+    /// The first thread of its process.
+    pub leader: Tracee,
+    pub is_ready: bool,
+    /// When it becomes ready, on the monotonic clock.
+    pub deadline: u64,
+    /// The system call at whose beginning it stands. Without one, it simply goes on.
+    pub call: Option<Call>,
+    /// The signal that it receives when it goes on, or 0.
+    pub signal: i32,
+    /// Whether a signal may have arrived since it last looked.
+    pub may_have_signal: bool,
+    /// Whether it goes on when a process ends or a signal arrives, although it has no `call`.
+    pub waits_for_child: bool,
+    /// How often it has polled or yielded in vain since it last waited.
+    pub idle_calls: u32,
+}
+
+/// A system call that is not complete. It is attempted again whenever its thread becomes ready.
+#[derive(Debug)]
+pub struct Call {
+    pub registers: Registers,
+    /// Whether it was not attempted yet.
+    pub is_new: bool,
+    pub futex: Option<FutexWait>,
+    pub watched: Vec<Watched>,
+}
+
+#[derive(Debug)]
+pub struct FutexWait {
+    pub address: u64,
+    pub expected: u32,
+    pub bits: u32,
+    pub is_woken: bool,
+}
+
+/// A descriptor for which a call waits.
+#[derive(Debug)]
+pub struct Watched {
+    /// Its number in the program.
+    pub number: i32,
+    /// `None` if the program has no such descriptor.
+    pub copy: Option<OwnedFd>,
+    pub events: i16,
+}
+
+/// What becomes of a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    /// The kernel executes it, or has done so.
+    Execute,
+    /// It returns this at once.
+    Return(i64),
+    /// It is attempted again later.
+    Wait,
+    /// It was taken back, and the thread makes it again when it becomes ready.
+    Repeat,
+}
+
+impl Action {
+    pub fn fail(error: i32) -> Action {
+        Action::Return(-i64::from(error))
+    }
+}
+
+impl Thread {
+    pub fn new(tracee: Tracee, leader: Tracee) -> Thread {
+        Thread {
+            tracee,
+            leader,
+            is_ready: true,
+            deadline: NEVER,
+            call: None,
+            signal: 0,
+            may_have_signal: false,
+            waits_for_child: false,
+            idle_calls: 0,
+        }
+    }
+
+    /// Returns the futex on which it waits and was not woken.
+    pub fn futex(&mut self) -> Option<&mut FutexWait> {
+        self.call.as_mut()?.futex.as_mut().filter(|wait| !wait.is_woken)
+    }
+
+    pub fn wake_from_futex(&mut self) {
+        self.futex().into_iter().for_each(|wait| wait.is_woken = true);
+        self.is_ready = true;
+    }
+
+    /// Wakes it if the word of its futex has changed. So a write of the kernel or of another process is noticed.
+    pub fn wake_if_changed(&mut self) {
+        let tracee = self.tracee;
+        if self.futex().is_some_and(|wait| tracee.integer(wait.address) != Some(wait.expected)) {
+            self.wake_from_futex();
+        }
+    }
+}
+
+impl Call {
+    pub fn number(&self) -> i64 {
+        self.registers.orig_rax as i64
+    }
+
+    pub fn arguments(&self) -> [u64; 6] {
+        let Registers { rdi, rsi, rdx, r10, r8, r9, .. } = self.registers;
+        [rdi, rsi, rdx, r10, r8, r9]
+    }
+}
