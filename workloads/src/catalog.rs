@@ -97,7 +97,7 @@ const ALIASES: &[(&str, &str)] = &[
 pub fn lookup(name: &str) -> Result<&'static WorkloadInfo, String> {
     let name = history::typed::name(name);
     let name = ALIASES.iter().find(|(alias, _)| *alias == name).map_or(name.as_str(), |(_, own)| own);
-    WORKLOADS.iter().find(|entry| entry.name == name).ok_or_else(|| {
+    WORKLOADS.iter().chain(crate::maelstrom::WORKLOADS).find(|entry| entry.name == name).ok_or_else(|| {
         let known: Vec<&str> = WORKLOADS.iter().map(|entry| entry.name).collect();
         format!("there is no such workload: use one of {}", known.join(", "))
     })

@@ -21,6 +21,7 @@ mod keys;
 mod list;
 mod lock;
 mod long_fork;
+pub mod maelstrom;
 mod main_phase;
 mod mix;
 mod monotonic;

@@ -38,7 +38,7 @@ fn make(settings: &Settings, rng: Rng) -> Generators {
 
 /// The probable values of each register.
 #[derive(Default)]
-struct Registers {
+pub(crate) struct Registers {
     known: BTreeMap<Key, RecentValues>,
 }
 

@@ -143,6 +143,16 @@ impl OnlineChecker for OnlineSets {
 }
 
 impl SetFull {
+    /// Returns for each element that became visible and stayed how many milliseconds that took, ascending.
+    pub fn stable_latencies(history: &History) -> Vec<u64> {
+        let mut tally = Tally::default();
+        for (key, ops) in &history.by_key() {
+            SetFull::default().missing(*key, ops, history, &mut Vec::new(), &mut tally);
+        }
+        tally.latencies.sort_unstable();
+        tally.latencies
+    }
+
     /// Checks the additions of `history` against the reads of `sets`.
     fn check_reads(self, history: &History, sets: &BTreeMap<Key, CompactReads>) -> Report {
         let (mut anomalies, mut tally, unread) = (Vec::new(), Tally::default(), CompactReads::default());

@@ -1,0 +1,170 @@
+//! The rules of Maelstrom's workloads that no other checker has.
+
+use super::kafka::is_empty_poll;
+use checkers::{Anomaly, Budget, Checker, Report, SetFull, Verdict};
+use history::{Call, Event, FaultKind, History, Key, Mop, MopResult, Op, Outcome, Phase, Reply, Time};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A read counts as final this long after the final phase began: a little less than the pause before the final reads.
+pub const GRACE: Duration = Duration::from_millis(9_900);
+
+fn anomaly(name: &str, key: Option<Key>, story: String, ops: &[&Op<'_>]) -> Anomaly {
+    let events = BTreeSet::from_iter(ops.iter().flat_map(|op| [Some(op.invoked), op.completed]).flatten());
+    Anomaly { name: name.to_owned(), key, story, events: events.into_iter().collect(), circles: Vec::new() }
+}
+
+fn report(checker: &str, anomalies: Vec<Anomaly>, valid: String) -> Report {
+    match anomalies.first() {
+        Some(first) => Report::invalid(
+            checker,
+            format!("{} anomalies, such as {}", anomalies.len(), first.name),
+            anomalies,
+        ),
+        None => Report::valid(checker, valid),
+    }
+}
+
+/// Returns whether an event has happened when the nodes had had time to agree.
+fn is_settled(history: &History) -> impl Fn(usize) -> bool {
+    let repaired = history.began(Phase::Heal).and(history.began(Phase::Final));
+    move |event| history.entries()[event].time >= repaired.map_or(Time::NEVER, |time| time + GRACE)
+}
+
+/// Checks that each echo is the text of its request. Unless nodes were killed or paused, each must be answered.
+pub struct Echo;
+
+impl Checker for Echo {
+    fn name(&self) -> &'static str {
+        "echo"
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        let is_stop = |event: &Event| matches!(event, Event::Inject(fault) if [FaultKind::Kill, FaultKind::Pause].contains(&fault.kind()));
+        let must_answer = !history.entries().iter().any(|entry| is_stop(&entry.event));
+        let wrong = |op: Op<'_>| {
+            let text = op.call.as_own()?.arguments["echo"].take();
+            let (name, result) = match op.outcome {
+                Outcome::Ok(reply) if reply.as_own().as_ref() != Some(&text) => {
+                    ("wrong echo", reply.to_string())
+                }
+                other if !other.is_ok() && must_answer && op.completed.is_some() => {
+                    ("missing echo", other.to_string())
+                }
+                _ => return None,
+            };
+            Some(anomaly(name, None, format!("The request {text} ended with {result}."), &[&op]))
+        };
+        let answered = history.ops().filter(|op| op.outcome.is_ok()).count();
+        report(
+            self.name(),
+            history.ops().filter_map(wrong).collect(),
+            format!("{answered} texts were sent back"),
+        )
+    }
+}
+
+/// Checks that no id, which may be any JSON, is returned twice.
+pub struct DistinctIds;
+
+impl Checker for DistinctIds {
+    fn name(&self) -> &'static str {
+        "unique-ids"
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        let (mut first, mut anomalies) = (BTreeMap::new(), Vec::new());
+        for op in history.ops() {
+            let Outcome::Ok(id) = op.outcome else { continue };
+            let earlier = *first.entry(id.to_string()).or_insert(op);
+            if earlier.invoked != op.invoked {
+                anomalies.push(anomaly(
+                    "duplicate id",
+                    None,
+                    format!("The id {id} was returned twice."),
+                    &[&earlier, &op],
+                ));
+            }
+        }
+        report(self.name(), anomalies, format!("{} different ids", first.len()))
+    }
+}
+
+/// `set-full` for a set that may be stale for long: an element is lost only if a final read lacks it.
+pub struct SettledSet;
+
+impl Checker for SettledSet {
+    fn name(&self) -> &'static str {
+        "set-full"
+    }
+
+    fn check(&self, history: &History, budget: &Budget) -> Report {
+        let (mut report, is_settled) =
+            (SetFull { linearizable: false }.check(history, budget), is_settled(history));
+        report
+            .anomalies
+            .retain(|it| it.name != "lost element" || it.events.last().is_some_and(|last| is_settled(*last)));
+        match report.verdict == Verdict::Invalid && report.anomalies.is_empty() {
+            true => Report::unknown(
+                self.name(),
+                "elements are missing, but no read succeeded after the nodes had time to agree",
+            ),
+            false => report,
+        }
+    }
+}
+
+/// Checks that each acknowledged message was polled, if a client has read its log from the beginning to the end in the final phase.
+pub struct Unseen;
+
+impl Checker for Unseen {
+    fn name(&self) -> &'static str {
+        "unseen"
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        let (is_settled, mut assigned, mut ends, mut polled) =
+            (is_settled(history), BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        for op in history.ops().filter(|op| op.outcome.is_ok()) {
+            match (op.call, op.outcome) {
+                (Call::Assign { keys, shared }, _) => {
+                    assigned.insert(op.process, if *shared { &[] } else { &keys[..] });
+                }
+                (_, outcome) if is_empty_poll(outcome) && is_settled(op.invoked) => {
+                    ends.extend(
+                        assigned.get(&op.process).copied().unwrap_or_default().iter().map(|key| (*key, op)),
+                    );
+                }
+                (_, Outcome::Ok(Reply::Txn(results))) => {
+                    let lists = results
+                        .iter()
+                        .filter_map(|it| if let MopResult::Messages(list) = it { Some(list) } else { None });
+                    polled.extend(lists.flatten().map(|(key, _, value)| (*key, *value)));
+                }
+                _ => {}
+            }
+        }
+        let (mut anomalies, mut unread) = (Vec::new(), 0);
+        for op in history.ops().filter(|op| op.outcome.is_ok()) {
+            let Call::Txn { mops } = op.call else { continue };
+            let [Mop::Send { key, value }] = mops[..] else { continue };
+            match ends.get(&key).filter(|end| op.completed < Some(end.invoked)) {
+                _ if polled.contains(&(key, value)) => {}
+                Some(end) => {
+                    let story = format!(
+                        "{value} was acknowledged, but no poll returned it, although one reached the end of {key}."
+                    );
+                    anomalies.push(anomaly("lost write", Some(key), story, &[&op, end]));
+                }
+                None => unread += 1,
+            }
+        }
+        match unread > 0 && anomalies.is_empty() {
+            true => Report::unknown(
+                self.name(),
+                format!("{unread} messages were not polled, and no final poll reached the end of their logs"),
+            ),
+            false => report(self.name(), anomalies, "every acknowledged message was polled".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The final phase: after a pause in which the nodes can catch up, every worker reads.
+
+use crate::{Context, Generator, GeneratorStep};
+use history::{Call, Event, Outcome, ProcessId, Time};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long nodes have after the last repair until they must agree.
+pub const SETTLING: Duration = Duration::from_secs(10);
+/// How many calls of a worker may end without success, and its pause after each.
+const ATTEMPTS: u32 = 5;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The final calls of one worker.
+pub trait Script: Send {
+    /// Returns the call that follows the last one and its outcome, when so many parts are `done`; `None` at the end.
+    fn next(&self, done: usize, last: Option<&(Call, Outcome)>) -> Option<Call>;
+
+    /// Returns whether an outcome completes a part.
+    fn completes(&self, outcome: &Outcome) -> bool {
+        outcome.is_ok()
+    }
+
+    /// Observes a call of the main phase.
+    fn observe(&mut self, _: &Call) {}
+}
+
+/// One call, until it succeeds.
+pub struct Once(pub Call);
+
+impl Script for Once {
+    fn next(&self, done: usize, _: Option<&(Call, Outcome)>) -> Option<Call> {
+        (done == 0).then(|| self.0.clone())
+    }
+}
+
+pub struct EachWorker<S> {
+    script: S,
+    pause: Duration,
+    /// Each worker, from the beginning of the phase on.
+    workers: Vec<Worker>,
+    open: BTreeMap<ProcessId, (usize, Call)>,
+}
+
+#[derive(Clone)]
+struct Worker {
+    /// When it may make its next call; `None` directly after a failure.
+    due: Option<Time>,
+    failures: u32,
+    done: usize,
+    last: Option<(Call, Outcome)>,
+}
+
+impl<S> EachWorker<S> {
+    pub fn new(pause: Duration, script: S) -> EachWorker<S> {
+        EachWorker { script, pause, workers: Vec::new(), open: BTreeMap::new() }
+    }
+}
+
+impl<S: Script> Generator for EachWorker<S> {
+    fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
+        self.workers.resize(
+            context.workers as usize,
+            Worker { due: Some(context.now + self.pause), failures: 0, done: 0, last: None },
+        );
+        let mut wait = (context.free.len() < self.workers.len()).then_some(Time::NEVER);
+        for process in context.free.iter().copied() {
+            let number = (process.0 % context.workers) as usize;
+            let worker = &mut self.workers[number];
+            let Some(call) =
+                self.script.next(worker.done, worker.last.as_ref()).filter(|_| worker.failures < ATTEMPTS)
+            else {
+                continue;
+            };
+            let due = *worker.due.get_or_insert(context.now + RETRY_PAUSE);
+            if due <= context.now {
+                self.open.insert(process, (number, call.clone()));
+                return GeneratorStep::Call { process, call, node: None };
+            }
+            wait = Some(wait.map_or(due, |earlier| earlier.min(due)));
+        }
+        wait.map_or(GeneratorStep::Done, GeneratorStep::Wait)
+    }
+
+    fn observe(&mut self, event: &Event) {
+        match event {
+            Event::Invoke { call, .. } if self.workers.is_empty() => self.script.observe(call),
+            Event::Complete { process, outcome } => {
+                let Some((number, call)) = self.open.remove(process) else { return };
+                let worker = &mut self.workers[number];
+                worker.failures += u32::from(!outcome.is_ok());
+                worker.done += usize::from(self.script.completes(outcome));
+                worker.due = worker.due.filter(|_| outcome.is_ok());
+                worker.last = Some((call, outcome.clone()));
+            }
+            _ => {}
+        }
+    }
+}
