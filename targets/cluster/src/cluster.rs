@@ -137,6 +137,22 @@ pub trait Cluster {
         ResourceUsage::default()
     }
 
+    /// Returns how many messages the nodes have sent to each other and to services; `None` unless a test may limit that.
+    fn count_messages(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns what the logs of the nodes show at the beginning of the run, in nanoseconds since 1970; `None` if they have the true
+    /// time of day.
+    fn log_epoch_ns(&self) -> Option<i64> {
+        None
+    }
+
+    /// Returns what the user should know about the run so far, although it decides no verdict.
+    fn remarks(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Stops every node and collects the logs. Called at the end of every run, even after an error. It may be called
     /// repeatedly.
     ///

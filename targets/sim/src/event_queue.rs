@@ -13,6 +13,12 @@ pub struct EventQueue<T> {
     scheduled: u64,
 }
 
+impl<T> Default for EventQueue<T> {
+    fn default() -> EventQueue<T> {
+        EventQueue::new()
+    }
+}
+
 impl<T> EventQueue<T> {
     /// Creates an empty queue.
     pub fn new() -> EventQueue<T> {
@@ -41,6 +47,11 @@ impl<T> EventQueue<T> {
         self.heap.pop();
         self.vacant.push(slot);
         self.slots[slot as usize].take().map(|event| (time, event))
+    }
+
+    /// Returns the time of the earliest event; [`Time::NEVER`] if there is none.
+    pub fn next_time(&self) -> Time {
+        self.heap.peek().map_or(Time::NEVER, |Reverse((time, ..))| *time)
     }
 
     /// Removes and returns the scheduled events for which `chosen` returns true, in the order in which they would have

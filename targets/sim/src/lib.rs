@@ -22,5 +22,9 @@ mod simulation;
 mod termination;
 mod throttle;
 
+pub use clock::Clock;
+pub use delay_seed::DelaySeed;
 pub use environment::Environment;
+pub use event_queue::EventQueue;
+pub use network::Network;
 pub use simulation::Simulation;

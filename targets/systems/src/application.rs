@@ -154,6 +154,9 @@ pub(crate) fn parse(text: &str) -> Result<Definition, String> {
     if keys.guarantees.is_none() {
         definition.guarantees.faults = USUAL_FAULTS.map(str::to_owned).to_vec();
     }
+    if definition.speaks_maelstrom() {
+        definition.add_maelstrom_defaults(keys.guarantees.is_some());
+    }
     if !keys.roles.is_empty() && (keys.nodes.is_some() || definition.members.is_some()) {
         return Err(
             "[roles] excludes `nodes` and [members]: each role has a fixed number of nodes".to_owned()

@@ -231,7 +231,7 @@ fn client() -> String {
 }
 
 impl Definition {
-    /// Reads a definition from a file.
+    /// Reads a definition from a file. A program stands for one whose nodes speak Maelstrom's protocol.
     ///
     /// # Errors
     /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what is expected.
@@ -240,6 +240,9 @@ impl Definition {
             let advice = "docs/reference/definitions.md describes definitions.";
             HarnessError::new(format!("read the definition {}", path.display()), why).advise(advice)
         };
+        if let Some(definition) = Definition::of_program(path) {
+            return definition.map_err(failed);
+        }
         let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
         let text = history::formats::decode_text(&bytes).map_err(failed)?;
         let home = path.canonicalize().map_err(|error| failed(error.to_string()))?;
@@ -307,6 +310,9 @@ impl Definition {
         }
         if !(1..=99).contains(&self.nodes) {
             return Err(format!("nodes = {}: a cluster has 1 to 99 nodes", self.nodes));
+        }
+        if self.speaks_maelstrom() {
+            return self.check_for_maelstrom(application);
         }
         for node in NodeId::all(self.nodes) {
             let processes = application.processes(self, node);

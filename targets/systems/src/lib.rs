@@ -11,6 +11,7 @@ mod definition;
 pub mod drivers;
 mod frames;
 mod json_lines;
+mod node_program;
 mod own_faults;
 mod reference;
 pub mod supervisor;
@@ -115,7 +116,7 @@ impl SystemSpec {
     pub fn supports_all_edges(&self) -> bool {
         let SystemSpec::Defined(definition) = self else { return true };
         let driver = definition.client.driver.as_deref();
-        driver.is_some_and(|driver| !["http", "nats"].contains(&driver))
+        driver.is_some_and(|driver| !["http", "nats", "maelstrom"].contains(&driver))
     }
 
     /// Returns whether nodes can report which of them is the leader. Those of a definition need a probe for it.

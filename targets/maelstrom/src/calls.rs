@@ -1,0 +1,313 @@
+//! Translates calls into the requests of Maelstrom's workloads, and replies into outcomes.
+
+use crate::message::Breach;
+use history::{Call, FailReason, Key, Mop, MopResult, Outcome, Reply, UnknownReason, Value};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
+
+/// The codes of the errors after which a request certainly has no effect, with their names.
+const DEFINITE: [(i64, &str); 9] = [
+    (1, "node-not-found"),
+    (10, "not-supported"),
+    (11, "temporarily-unavailable"),
+    (12, "malformed-request"),
+    (14, "abort"),
+    (20, "key-does-not-exist"),
+    (21, "key-already-exists"),
+    (22, "precondition-failed"),
+    (30, "txn-conflict"),
+];
+
+/// What a client does next.
+#[derive(Debug, PartialEq)]
+pub enum Step {
+    /// It sends a request with this body.
+    Request(Json),
+    Done(Outcome),
+}
+
+/// One client process.
+#[derive(Debug, Default)]
+pub struct Session {
+    /// The next offset of each log that is assigned to it.
+    offsets: BTreeMap<Key, u64>,
+    /// The messages of its last poll, while it commits their offsets.
+    polled: Vec<(Key, u64, Value)>,
+}
+
+fn done(reply: Reply) -> Step {
+    Step::Done(Outcome::Ok(reply))
+}
+
+fn malformed(why: String, rule: String) -> Breach {
+    Breach { name: "malformed reply", why, rule }
+}
+
+/// Returns a member of a reply. Go writes an empty list or map as null.
+fn member<T: DeserializeOwned>(reply: &Json, name: &str, what: &str) -> Result<T, Breach> {
+    let rule = || format!("{} has `{name}`, {what}", reply["type"].as_str().unwrap_or("a reply"));
+    let value = reply.get(name).ok_or_else(|| malformed(format!("`{name}` is missing"), rule()))?;
+    let empty =
+        || [json!([]), json!({})].iter().filter(|_| value.is_null()).find_map(|it| T::deserialize(it).ok());
+    T::deserialize(value).or_else(|error| empty().ok_or_else(|| malformed(error.to_string(), rule())))
+}
+
+/// Returns the outcome of a call whose request was answered by an error.
+fn failure(call: &Call, reply: &Json) -> Result<Outcome, Breach> {
+    let code: i64 = member(reply, "code", "an integer")?;
+    let name = DEFINITE.iter().find(|(definite, _)| *definite == code).map(|(_, name)| format!(" ({name})"));
+    let text = reply["text"].as_str().map(|text| format!(": {}", crate::message::quote(text)));
+    let why = format!("error {code}{}{}", name.as_deref().unwrap_or_default(), text.unwrap_or_default());
+    Ok(match (call, code) {
+        (Call::Read { .. }, 20) => Outcome::Ok(Reply::Read(None)),
+        (Call::Cas { .. }, 20) => Outcome::Fail(FailReason::Mismatch { found: None }),
+        _ if name.is_some() => Outcome::Fail(FailReason::Other(why)),
+        _ => Outcome::Unknown(UnknownReason::Other(why)),
+    })
+}
+
+/// Checks that a reply that is no error has the type that belongs to a request.
+pub fn check_type(request: &Json, reply: &Json) -> Result<(), Breach> {
+    let kind = request["type"].as_str().unwrap_or_default();
+    if reply["type"] == format!("{kind}_ok") {
+        return Ok(());
+    }
+    Err(malformed(
+        format!("its type is {}", reply["type"]),
+        format!("the reply to {kind} has the type {kind}_ok or error"),
+    ))
+}
+
+/// Returns the results of a transaction.
+fn results(mops: &[Mop], reply: &Json, has_lists: bool) -> Result<Vec<MopResult>, Breach> {
+    let what = "the steps of the request, in which each read has null or the value that it found";
+    let steps: Vec<(String, Key, Json)> = member(reply, "txn", what)?;
+    let result = |(mop, (function, key, value)): (&Mop, &(String, Key, Json))| match mop {
+        _ if step(mop)[0] != **function || step(mop)[1] != key.0 => None,
+        Mop::Read { .. } if has_lists => {
+            Option::deserialize(value).ok().map(|list| MopResult::List(list.unwrap_or_default()))
+        }
+        // Many nodes read 0 from a key that was never written. Maelstrom accepts that, and 0 is never written.
+        Mop::Read { .. } => {
+            Option::deserialize(value).ok().map(|value| MopResult::Value(value.filter(|it| *it != Value(0))))
+        }
+        _ => Some(MopResult::Done),
+    };
+    let results: Option<Vec<MopResult>> = mops.iter().zip(&steps).map(result).collect();
+    let request = || Json::from_iter(mops.iter().map(step));
+    let wrong = || {
+        malformed(format!("it does not fit the request {}", request()), format!("txn_ok has `txn`, {what}"))
+    };
+    results.filter(|_| steps.len() == mops.len()).ok_or_else(wrong)
+}
+
+fn step(mop: &Mop) -> Json {
+    match mop {
+        Mop::Read { key } => json!(["r", key, null]),
+        Mop::Write { key, value } => json!(["w", key, value]),
+        Mop::Append { key, value } => json!(["append", key, value]),
+        Mop::Send { .. } | Mop::Poll => Json::Null,
+    }
+}
+
+impl Session {
+    /// Begins a call of the workload with this name.
+    pub fn begin(&mut self, call: &Call, workload: &str) -> Step {
+        if let Some(mut own) = call.as_own().filter(|own| own.arguments.is_object()) {
+            own.arguments["type"] = own.name.into();
+            return Step::Request(own.arguments);
+        }
+        Step::Request(match call {
+            Call::Read { key } => json!({"type": "read", "key": key}),
+            Call::Write { key, value } => json!({"type": "write", "key": key, "value": value}),
+            Call::Cas { key, expected, new } => {
+                json!({"type": "cas", "key": key, "from": expected, "to": new})
+            }
+            Call::Add { value, .. } if workload == "broadcast" => {
+                json!({"type": "broadcast", "message": value})
+            }
+            Call::Add { value, .. } => json!({"type": "add", "element": value}),
+            Call::Increment { by, .. } => json!({"type": "add", "delta": by}),
+            Call::Elements { .. } | Call::Count { .. } => json!({"type": "read"}),
+            Call::Txn { mops } => match &mops[..] {
+                [Mop::Send { key, value }] => json!({"type": "send", "key": key.0.to_string(), "msg": value}),
+                [Mop::Poll] => json!({"type": "poll", "offsets": self.offsets}),
+                _ => json!({"type": "txn", "txn": Json::from_iter(mops.iter().map(step))}),
+            },
+            Call::Assign { keys, shared: true } => {
+                json!({"type": "list_committed_offsets", "keys": Json::from_iter(keys.iter().map(|key| key.0.to_string()))})
+            }
+            Call::Assign { keys, .. } => {
+                self.offsets = keys.iter().map(|key| (*key, 0)).collect();
+                return done(Reply::Done);
+            }
+            _ => return Step::Done(Outcome::Fail(FailReason::Unserved)),
+        })
+    }
+
+    /// Goes on with a call after the reply to its last request.
+    pub fn receive(
+        &mut self,
+        call: &Call,
+        request: &Json,
+        reply: &Json,
+        workload: &str,
+    ) -> Result<Step, Breach> {
+        if reply["type"] == "error" {
+            return failure(call, reply).map(Step::Done);
+        }
+        check_type(request, reply)?;
+        Ok(done(match (call, request["type"].as_str().unwrap_or_default()) {
+            (_, "echo") => Reply::own(&member(reply, "echo", "that of the request")?),
+            (_, "generate") => Reply::own(&member(reply, "id", "any value")?),
+            (Call::Read { .. }, _) => Reply::Read(member(reply, "value", "the integer that was written")?),
+            (Call::Count { .. }, _) => Reply::Count(member(reply, "value", "an integer")?),
+            (Call::Elements { .. }, _) => Reply::List(member(
+                reply,
+                if workload == "broadcast" { "messages" } else { "value" },
+                "a list of integers",
+            )?),
+            (_, "send") => {
+                Reply::Txn(vec![MopResult::Offset(Some(member(reply, "offset", "an integer from 0")?))])
+            }
+            (_, "poll") => return self.commit(reply),
+            (_, "commit_offsets") => {
+                for (key, offset, _) in &self.polled {
+                    self.offsets.entry(*key).and_modify(|next| *next = offset.saturating_add(1).max(*next));
+                }
+                Reply::Txn(vec![MopResult::Messages(std::mem::take(&mut self.polled))])
+            }
+            (Call::Assign { keys, .. }, _) => {
+                let committed: BTreeMap<Key, Option<i64>> =
+                    member(reply, "offsets", "a map from keys to integers")?;
+                let offset = |key: &Key| {
+                    committed.get(key).copied().flatten().map_or(0, |offset| offset.max(0) as u64)
+                };
+                self.offsets = keys.iter().map(|key| (*key, offset(key))).collect();
+                Reply::Done
+            }
+            (Call::Txn { mops }, _) => Reply::Txn(results(mops, reply, workload == "txn-list-append")?),
+            _ => Reply::Done,
+        }))
+    }
+
+    /// Commits the last offset of each log from which a poll has returned messages.
+    fn commit(&mut self, reply: &Json) -> Result<Step, Breach> {
+        let logs: BTreeMap<Key, Option<Vec<(u64, Value)>>> =
+            member(reply, "msgs", "a map from keys to lists of [offset, message]")?;
+        let of_log = |(key, messages): (Key, Option<Vec<_>>)| {
+            messages.into_iter().flatten().map(move |(offset, value)| (key, offset, value))
+        };
+        self.polled = logs.into_iter().flat_map(of_log).collect();
+        let last: BTreeMap<Key, u64> = self.polled.iter().map(|(key, offset, _)| (*key, *offset)).collect();
+        Ok(match last.is_empty() {
+            true => done(Reply::Txn(vec![MopResult::Messages(Vec::new())])),
+            false => Step::Request(json!({"type": "commit_offsets", "offsets": last})),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the requests of a call that gets these replies, and its outcome or what is wrong with a reply.
+    fn converse(session: &mut Session, call: &Call, workload: &str, replies: &[&str]) -> String {
+        let (mut step, mut replies, mut text) =
+            (session.begin(call, workload), replies.iter(), String::new());
+        loop {
+            let request = match step {
+                Step::Done(outcome) => return format!("{text}{outcome}"),
+                Step::Request(request) => request,
+            };
+            text += &format!("{request} ");
+            match session.receive(
+                call,
+                &request,
+                &serde_json::from_str(replies.next().unwrap()).unwrap(),
+                workload,
+            ) {
+                Ok(next) => step = next,
+                Err(breach) => return format!("{text}{}", breach.why),
+            }
+        }
+    }
+
+    #[test]
+    fn replies_become_outcomes() {
+        let (key, value) = (Key(1), Value(2));
+        let txn = Call::Txn { mops: vec![Mop::Read { key }, Mop::Append { key, value }] };
+        for (call, workload, reply, expected) in [
+            (&Call::Read { key }, "lin-kv", r#"{"type":"error","code":20}"#, "ok nil"),
+            (
+                &Call::Write { key, value },
+                "lin-kv",
+                r#"{"type":"error","code":11}"#,
+                "fail: error 11 (temporarily-unavailable)",
+            ),
+            (
+                &Call::Write { key, value },
+                "lin-kv",
+                r#"{"type":"error","code":13,"text":"x"}"#,
+                "unknown: error 13: x",
+            ),
+            (&Call::Write { key, value }, "lin-kv", r#"{"type":"error","code":1000}"#, "unknown: error 1000"),
+            (&Call::Write { key, value }, "lin-kv", r#"{"type":"error"}"#, "`code` is missing"),
+            (&Call::Write { key, value }, "lin-kv", r#"{"type":"read_ok"}"#, "its type is \"read_ok\""),
+            (&Call::Elements { key }, "broadcast", r#"{"type":"read_ok","messages":null}"#, "ok []"),
+            (&Call::Elements { key }, "g-set", r#"{"type":"read_ok","messages":[1]}"#, "`value` is missing"),
+            (&Call::Count { key }, "g-counter", r#"{"type":"read_ok","value":null}"#, "expected i64"),
+            (
+                &txn,
+                "txn-list-append",
+                r#"{"type":"txn_ok","txn":[["r",1,null],["append",1,2]]}"#,
+                "ok [[] done]",
+            ),
+            (
+                &txn,
+                "txn-rw-register",
+                r#"{"type":"txn_ok","txn":[["r",1,0],["append",1,2]]}"#,
+                "ok [nil done]",
+            ),
+            (
+                &txn,
+                "txn-list-append",
+                r#"{"type":"txn_ok","txn":[["r",1,[3]]]}"#,
+                r#"request [["r",1,null],["append",1,2]]"#,
+            ),
+            (
+                &txn,
+                "txn-list-append",
+                r#"{"type":"txn_ok","txn":[["r",7,[]],["append",1,2]]}"#,
+                r#"["append",1,2]]"#,
+            ),
+        ] {
+            let text = converse(&mut Session::default(), call, workload, &[reply]);
+            assert!(text.ends_with(expected), "{reply}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_consumer_begins_at_the_committed_offset_and_advances_only_after_its_commit() {
+        let (session, poll) = (&mut Session::default(), Call::Txn { mops: vec![Mop::Poll] });
+        let subscribe = Call::Assign { keys: vec![Key(1), Key(2)], shared: true };
+        converse(
+            session,
+            &subscribe,
+            "kafka",
+            &[r#"{"type":"list_committed_offsets_ok","offsets":{"1":5}}"#],
+        );
+        let messages = r#"{"type":"poll_ok","msgs":{"1":[[5,10],[8,11]],"2":null}}"#;
+        converse(session, &poll, "kafka", &[messages, r#"{"type":"error","code":11}"#]);
+        assert_eq!(
+            converse(session, &poll, "kafka", &[messages, r#"{"type":"commit_offsets_ok"}"#]),
+            r#"{"offsets":{"1":5,"2":0},"type":"poll"} {"offsets":{"1":8},"type":"commit_offsets"} ok [[k1@5:10 k1@8:11]]"#
+        );
+        assert!(
+            converse(session, &poll, "kafka", &[r#"{"type":"poll_ok","msgs":{}}"#])
+                .starts_with(r#"{"offsets":{"1":9,"#)
+        );
+    }
+}

@@ -1,0 +1,103 @@
+//! The files of a run: all messages, and the log of each node.
+
+use history::{NodeId, Time};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+/// The name of the file with all messages, in the run directory.
+pub const JOURNAL: &str = "messages.jsonl";
+
+/// The time of day at which every run begins, in nanoseconds since 1970: 2030-01-01 in UTC. Logs have such times.
+pub const EPOCH_NS: i64 = 1_893_456_000_000_000_000;
+
+/// The size of each file from which on nothing is added to it.
+const MAX_SIZE: u64 = 1 << 30;
+
+/// A line of the journal.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Record<'r> {
+    /// When the message was sent.
+    pub sent: Time,
+    /// When it arrives; `None` if it is lost or held back.
+    pub arrives: Option<Time>,
+    /// The name of its sender.
+    pub src: &'r str,
+    /// The name of its receiver.
+    pub dest: &'r str,
+    /// Its body.
+    #[serde(borrow)]
+    pub body: &'r RawValue,
+}
+
+/// Writes the files, if there is a run directory. They only illustrate the history, so an error does not end the run.
+#[derive(Debug, Default)]
+pub struct Journal {
+    home: Option<PathBuf>,
+    /// The journal, and the log of each node, with their sizes.
+    files: BTreeMap<Option<NodeId>, (BufWriter<File>, u64)>,
+    /// Why a file is incomplete.
+    pub error: Option<String>,
+}
+
+pub fn directory_of(home: &Path, node: NodeId) -> PathBuf {
+    home.join(format!("nodes/n{}", node.0))
+}
+
+impl Journal {
+    pub fn new(home: Option<PathBuf>) -> Journal {
+        Journal { home, ..Journal::default() }
+    }
+
+    pub fn is_kept(&self) -> bool {
+        self.home.is_some()
+    }
+
+    pub fn record(&mut self, record: &Record<'_>) {
+        self.append(None, || serde_json::to_vec(record).unwrap_or_default());
+    }
+
+    /// Adds a line to the log of a node, after the time of the run.
+    pub fn log(&mut self, node: NodeId, now: Time, line: &[u8]) {
+        let (seconds, micros) = (now.0 / 1_000_000_000, now.0 % 1_000_000_000 / 1_000);
+        let (day, hour, minute, second) =
+            (1 + seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+        self.append(Some(node), || {
+            [format!("2030-01-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z ").as_bytes(), line]
+                .concat()
+        });
+    }
+
+    fn append(&mut self, node: Option<NodeId>, line: impl FnOnce() -> Vec<u8>) {
+        let Some(home) = &self.home else { return };
+        let path =
+            || node.map_or_else(|| home.join(JOURNAL), |node| directory_of(home, node).join("node.log"));
+        let write = || {
+            let (file, size) = match self.files.entry(node) {
+                Entry::Occupied(open) => open.into_mut(),
+                Entry::Vacant(place) => {
+                    path().parent().map_or(Ok(()), fs::create_dir_all)?;
+                    place.insert((BufWriter::new(File::create(path())?), 0))
+                }
+            };
+            if *size >= MAX_SIZE {
+                return Err(io::Error::other("it has reached 1 GiB"));
+            }
+            let line = line();
+            *size += line.len() as u64 + 1;
+            file.write_all(&line).and_then(|()| file.write_all(b"\n"))
+        };
+        if let Err(error) = write() {
+            self.error.get_or_insert_with(|| format!("{} is incomplete: {error}", path().display()));
+        }
+    }
+
+    pub fn flush(&mut self) {
+        if let Err(error) = self.files.values_mut().try_for_each(|(file, _)| file.flush()) {
+            self.error.get_or_insert_with(|| format!("the logs and the journal are incomplete: {error}"));
+        }
+    }
+}

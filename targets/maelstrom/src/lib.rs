@@ -1,0 +1,24 @@
+//! # Programs that speak Maelstrom's protocol
+//!
+//! A node reads messages as lines of JSON from its standard input, and writes them to its standard output. This crate is
+//! everything around such nodes: their network, their clients, and the services that they may use. The same cluster runs them in
+//! virtual time, where a seed repeats a run exactly, or as ordinary processes.
+
+mod calls;
+mod clients;
+mod faults;
+mod journal;
+mod message;
+mod nodes;
+mod options;
+mod processes;
+mod programs;
+mod routing;
+mod services;
+mod topology;
+
+pub use journal::{EPOCH_NS, JOURNAL, Record};
+#[doc(hidden)]
+pub use message::relay;
+pub use options::{Limits, Options};
+pub use programs::{Config, Programs};

@@ -1,0 +1,139 @@
+//! The settings of a cluster of programs.
+
+use crate::services::SERVICES;
+use crate::topology::Topology;
+use history::Rng;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The network of a cluster, and the limits that it must keep.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The mean delay of a message between nodes.
+    latency: Duration,
+    distribution: Distribution,
+    pub(crate) topology: Topology,
+    names: Vec<String>,
+    /// The arguments of the program, after those of its definition.
+    pub arguments: Vec<String>,
+    /// More environment variables for the program.
+    pub(crate) environment: BTreeMap<String, String>,
+    /// What makes a run invalid although its results are right.
+    pub limits: Limits,
+}
+
+/// The limits that exercises set; `None` for no limit.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Limits {
+    /// The share of the operations that must succeed.
+    pub availability: Option<f64>,
+    /// The number of messages between nodes and services for each operation.
+    pub messages_per_op: Option<f64>,
+    /// The median time until all reads have an element, in milliseconds.
+    pub median_latency: Option<f64>,
+    /// The longest such time.
+    pub latency: Option<f64>,
+}
+
+#[derive(Debug, Clone, Copy, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Distribution {
+    Constant,
+    Uniform,
+    Exponential,
+}
+
+/// The settings of a definition.
+struct Settings<'s>(&'s BTreeMap<String, Value>);
+
+impl Settings<'_> {
+    fn get<T: DeserializeOwned>(&self, name: &str) -> Result<T, String> {
+        let value = self.0.get(name).unwrap_or(&Value::Null);
+        let value = value.as_str().map_or_else(|| value.clone(), |word| history::typed::name(word).into());
+        T::deserialize(&value).map_err(|error| format!("{name} = {value}: {error}"))
+    }
+
+    /// Returns a number from 0 to `most`; `None` for `none`. `total` is the largest one.
+    fn number(&self, name: &str, most: f64) -> Result<Option<f64>, String> {
+        let value = self.0.get(name).unwrap_or(&Value::Null);
+        let number = match value.as_str().map(|word| word.trim().to_ascii_lowercase()).as_deref() {
+            Some("none") => return Ok(None),
+            Some("total") => Some(most),
+            Some(digits) => digits.parse().ok(),
+            None => value.as_f64(),
+        };
+        let number = number.filter(|number| (0.0..=most).contains(number));
+        number
+            .map(Some)
+            .ok_or_else(|| format!("{name} = {value}: use a number from 0 to {most}, without a unit"))
+    }
+}
+
+impl Options {
+    /// Reads the `[settings]` of a definition.
+    ///
+    /// # Errors
+    /// If one is invalid.
+    pub fn of(settings: &BTreeMap<String, Value>) -> Result<Options, String> {
+        const HOUR_MS: f64 = 3_600_000.0;
+        let settings = Settings(settings);
+        Ok(Options {
+            latency: Duration::from_secs_f64(settings.number("latency", HOUR_MS)?.unwrap_or(0.0) / 1e3),
+            distribution: settings.get("latency_dist")?,
+            topology: settings.get("topology")?,
+            names: settings.get("names")?,
+            arguments: settings.get("args")?,
+            environment: settings.get("env")?,
+            limits: Limits {
+                availability: settings.number("availability", 1.0)?,
+                messages_per_op: settings.number("max_messages_per_op", 1e6)?,
+                median_latency: settings.number("max_median_latency", HOUR_MS)?,
+                latency: settings.number("max_latency", HOUR_MS)?,
+            },
+        })
+    }
+
+    /// Returns the names of `count` nodes in the order of their numbers. They count from `n0`, unless the settings have others. That
+    /// one is the last node, so that every other name means the same node to a program as to plans and options.
+    ///
+    /// # Errors
+    /// If the settings have too few names, or one that cannot be used.
+    pub fn names(&self, count: u16) -> Result<Vec<String>, String> {
+        let name = |number: u16| {
+            if self.names.is_empty() {
+                Some(format!("n{number}"))
+            } else {
+                self.names.get(usize::from(number)).cloned()
+            }
+        };
+        let names: Option<Vec<String>> = (0..count).map(name).collect();
+        let mut names = names.ok_or_else(|| format!("`names` has fewer than {count} names"))?;
+        let is_usable = |name: &String| {
+            let is_word =
+                name.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"-_.".contains(&letter));
+            is_word && !name.is_empty() && !name.starts_with('c') && !SERVICES.contains(&name.as_str())
+        };
+        if let Some(name) =
+            names.iter().find(|name| !is_usable(name) || names.iter().filter(|it| it == name).count() > 1)
+        {
+            return Err(format!(
+                "a node cannot be called {name:?}: use different words that do not begin with c, as clients do"
+            ));
+        }
+        let first = usize::from(names.first().is_some_and(|name| name == "n0"));
+        names.rotate_left(first);
+        Ok(names)
+    }
+
+    /// Draws the delay of one message.
+    pub(crate) fn delay(&self, rng: &mut Rng) -> Duration {
+        match self.distribution {
+            Distribution::Constant => self.latency,
+            Distribution::Uniform => rng.span(Duration::ZERO, 2 * self.latency),
+            Distribution::Exponential => rng.exponential(self.latency),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Nodes in virtual time.
+
+use super::{Activity, Processes};
+use crate::EPOCH_NS;
+use history::{NodeId, Rng, Time};
+use linux::virtual_time::{Clocks, Output, Program, RESOLUTION, Sandbox, State, Supervisor};
+use sim::Clock;
+use std::time::Duration;
+
+/// What the monotonic clocks show at the beginning.
+const UPTIME: Time = Time::from_secs(1_000);
+const TRUE_RATE: u32 = 1_000_000;
+/// The longest time before a process begins. Otherwise the timers of all nodes would expire together.
+const LONGEST_START: Duration = Duration::from_millis(5);
+
+pub struct SimulatedProcesses {
+    now: Time,
+    machines: Vec<Machine>,
+    rng: Rng,
+    inexact: Option<(Option<NodeId>, String)>,
+    supervisor: Supervisor,
+}
+
+struct Machine {
+    sandbox: Option<Sandbox>,
+    starts: u32,
+    /// When the sandbox may first run, and when it runs next unless it gets input.
+    earliest: Time,
+    due: Time,
+    is_paused: bool,
+    clock: Clock,
+    /// What the time of day is ahead of the true one because of jumps, in nanoseconds.
+    jumped: i64,
+}
+
+fn on_grid(time: Time) -> Time {
+    Time(time.0.checked_next_multiple_of(RESOLUTION).unwrap_or(u64::MAX))
+}
+
+impl SimulatedProcesses {
+    pub fn new(nodes: u16, rng: Rng) -> Result<SimulatedProcesses, String> {
+        let machine = |_| Machine {
+            sandbox: None,
+            starts: 0,
+            earliest: Time::ZERO,
+            due: Time::NEVER,
+            is_paused: false,
+            clock: Clock::new(UPTIME, TRUE_RATE),
+            jumped: 0,
+        };
+        Ok(SimulatedProcesses {
+            now: Time::ZERO,
+            machines: (0..nodes).map(machine).collect(),
+            rng,
+            inexact: None,
+            supervisor: Supervisor::new()?,
+        })
+    }
+
+    /// Returns the machine of a node, and lets its process look at what changes.
+    fn wake(&mut self, node: NodeId) -> &mut Machine {
+        let machine = &mut self.machines[usize::from(node.0 - 1)];
+        machine.due = machine.due.min(on_grid(self.now).max(machine.earliest));
+        machine
+    }
+
+    fn with_sandbox(&mut self, node: NodeId, act: impl FnOnce(&mut Sandbox)) {
+        self.wake(node).sandbox.as_mut().map(act);
+    }
+}
+
+impl Processes for SimulatedProcesses {
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn start(&mut self, node: NodeId, program: &Program) -> Result<(), String> {
+        let machine = &mut self.machines[usize::from(node.0 - 1)];
+        let mut rng = self.rng.split(&format!("{} {}", node.0, machine.starts));
+        // Programs make ids from their process id.
+        let pid = 300 * u32::from(node.0) + 7 * machine.starts % 200;
+        machine.sandbox = Some(self.supervisor.spawn(&Program { pid, ..program.clone() }, &rng)?);
+        machine.earliest = on_grid(self.now + rng.span(Duration::ZERO, LONGEST_START));
+        (machine.starts, machine.due, machine.is_paused) = (machine.starts + 1, machine.earliest, false);
+        self.inexact = self.inexact.take().or_else(|| Some((None, self.supervisor.inexact()?)));
+        Ok(())
+    }
+
+    fn write(&mut self, node: NodeId, bytes: &[u8]) {
+        self.with_sandbox(node, |sandbox| sandbox.write(bytes));
+    }
+
+    fn close_input(&mut self, node: NodeId) {
+        self.with_sandbox(node, Sandbox::close_input);
+    }
+
+    fn kill(&mut self, node: NodeId) {
+        self.wake(node).sandbox = None;
+    }
+
+    fn terminate(&mut self, node: NodeId) {
+        self.with_sandbox(node, |sandbox| sandbox.signal(libc::SIGTERM));
+    }
+
+    fn set_paused(&mut self, node: NodeId, is_paused: bool) -> bool {
+        self.wake(node).is_paused = is_paused;
+        true
+    }
+
+    fn skew(&mut self, node: NodeId, change: Option<(i64, u32)>) {
+        let (now, machine) = (self.now, self.wake(node));
+        let (jump_ms, rate) = change.unwrap_or((0, TRUE_RATE));
+        // As on a real machine, the monotonic clock never goes back.
+        machine.clock.skew(now, 0, rate);
+        let ahead = (machine.clock.read(now).0 - UPTIME.0).wrapping_sub(now.0) as i64;
+        machine.jumped = if change.is_some() {
+            machine.jumped.saturating_add(jump_ms.saturating_mul(1_000_000))
+        } else {
+            -ahead
+        };
+    }
+
+    fn reseed(&mut self, rng: &Rng) {
+        self.rng = rng.split("processes");
+        self.machines
+            .iter_mut()
+            .filter_map(|machine| machine.sandbox.as_mut())
+            .for_each(|sandbox| sandbox.reseed(&self.rng));
+    }
+
+    fn advance(&mut self, until: Time) -> Result<Option<Activity>, (NodeId, String)> {
+        loop {
+            let running =
+                self.machines.iter_mut().zip(1..).filter(|(it, _)| it.sandbox.is_some() && !it.is_paused);
+            let Some((machine, number)) =
+                running.min_by_key(|(it, _)| it.due).filter(|(it, _)| it.due <= until)
+            else {
+                self.now = self.now.max(until);
+                return Ok(None);
+            };
+            self.now = self.now.max(machine.due);
+            // No two real machines show the same nanosecond, and programs seed their random numbers with it.
+            let wall_offset =
+                (EPOCH_NS as u64 - UPTIME.0 + 97 * u64::from(number)).saturating_add_signed(machine.jumped);
+            let (clocks, mut output) =
+                (Clocks { monotonic: machine.clock.read(self.now).0, wall_offset }, Output::default());
+            let Some(sandbox) = &mut machine.sandbox else { continue };
+            let state = sandbox.run(clocks, &mut output).map_err(|why| (NodeId(number), why))?;
+            self.inexact = self.inexact.take().or_else(|| Some((Some(NodeId(number)), sandbox.inexact()?)));
+            let exit = match state {
+                State::Exited(status) => machine.sandbox.take().map(|_| status),
+                State::Waiting(deadline) => {
+                    let due = if deadline == u64::MAX {
+                        Time::NEVER
+                    } else {
+                        machine.clock.time_of(Time(deadline))
+                    };
+                    machine.due = on_grid(due.max(Time(self.now.0 + 1)));
+                    None
+                }
+            };
+            if exit.is_some() || !output.data.is_empty() || !output.errors.is_empty() {
+                return Ok(Some(Activity { node: NodeId(number), output, exit }));
+            }
+        }
+    }
+
+    fn inexact(&self) -> Option<(Option<NodeId>, String)> {
+        self.inexact.clone()
+    }
+}

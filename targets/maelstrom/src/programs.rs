@@ -1,0 +1,292 @@
+//! The cluster: its state, and the loop in which time passes.
+
+use crate::clients::Clients;
+use crate::journal::Journal;
+use crate::message::{Address, Message};
+use crate::nodes::{Node, Stage};
+use crate::processes::{Processes, RealProcesses, SimulatedProcesses};
+use crate::routing::Routes;
+use crate::services::Services;
+use crate::{EPOCH_NS, Options};
+use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage};
+use history::{Call, CallKind, Fault, FaultKind, MessageKind, NodeId, ProcessId, Rng, Time};
+use sim::EventQueue;
+use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// What a cluster of programs runs.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// The absolute path of the program, and its arguments.
+    pub command: Vec<String>,
+    /// Other files that it needs.
+    pub files: Vec<PathBuf>,
+    /// Its environment variables, besides those of `options`.
+    pub environment: BTreeMap<String, String>,
+    /// The name of each node, from [`Options::names`].
+    pub names: Vec<String>,
+    /// Maelstrom's name of the workload, on which some requests depend.
+    pub workload: String,
+    /// The settings.
+    pub options: Options,
+    /// The run directory; `None` to keep no files.
+    pub home: Option<PathBuf>,
+    /// Whether time is virtual.
+    pub is_simulated: bool,
+    /// Whether each random delay depends only on its link and the time, so that a run stays similar without some operations.
+    pub is_steady: bool,
+    /// The kinds of messages that faults may name.
+    pub messages: Vec<MessageKind>,
+    /// The source of all randomness.
+    pub rng: Rng,
+}
+
+/// A cluster whose nodes are programs that speak Maelstrom's protocol.
+pub struct Programs {
+    pub(crate) config: Config,
+    /// The name of each node.
+    pub(crate) names: Vec<String>,
+    pub(crate) processes: Box<dyn Processes>,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) events: EventQueue<Event>,
+    pub(crate) routes: Routes,
+    pub(crate) clients: Clients,
+    pub(crate) services: Services,
+    pub(crate) journal: Journal,
+    /// The events that `next` has not returned yet.
+    pub(crate) reported: VecDeque<ClusterEvent>,
+    /// Whether a node has broken the protocol, after which nothing more happens.
+    pub(crate) is_violated: bool,
+    /// The faults whose results wait until nodes have started.
+    pub(crate) starting: Vec<(Fault, Vec<NodeId>)>,
+    /// Has the data of the nodes if there is no run directory. Declared after their processes, so that it outlives them.
+    pub(crate) scratch: Option<TempDir>,
+}
+
+pub(crate) enum Event {
+    /// A message arrives.
+    Deliver(Message),
+    /// The time limit of the call with this number ends.
+    Timeout(ProcessId, u64),
+    /// The time limit of a node that has this number ends.
+    Overdue(NodeId, u32),
+    /// A node gets messages of others, even if it has not answered `init`.
+    Release(NodeId),
+}
+
+impl Programs {
+    /// Creates a cluster whose nodes are down.
+    pub fn new(config: Config) -> Programs {
+        Programs {
+            names: config.names.clone(),
+            processes: Box::new(RealProcesses::new()),
+            nodes: config.names.iter().map(|_| Node::default()).collect(),
+            events: EventQueue::new(),
+            routes: Routes::new(config.names.len() as u16, &config.rng, config.is_steady),
+            clients: Clients::default(),
+            services: Services::default(),
+            journal: Journal::new(config.home.clone()),
+            reported: VecDeque::new(),
+            is_violated: false,
+            starting: Vec::new(),
+            scratch: None,
+            config,
+        }
+    }
+
+    pub(crate) fn node(&mut self, node: NodeId) -> &mut Node {
+        &mut self.nodes[usize::from(node.0 - 1)]
+    }
+
+    pub(crate) fn name(&self, node: NodeId) -> &str {
+        &self.names[usize::from(node.0 - 1)]
+    }
+
+    /// Handles what happens next, up to a time. Returns whether there was anything.
+    fn step(&mut self, until: Time) -> Result<bool, HarnessError> {
+        let now = self.now();
+        if let Some((_, event)) = self.events.next(now) {
+            match event {
+                Event::Deliver(message) => self.deliver(message),
+                Event::Timeout(process, call) => self.time_out(process, call),
+                Event::Release(node) => self.release(node),
+                Event::Overdue(node, limit) => self.handle_overdue(node, limit)?,
+            }
+            return Ok(true);
+        }
+        let due = self.events.next_time();
+        let activity =
+            self.processes.advance(until.min(due)).map_err(|(node, why)| self.cannot_run(node, why))?;
+        activity.map_or(Ok(due <= until), |activity| self.handle_activity(activity).map(|()| true))
+    }
+
+    pub(crate) fn cannot_run(&self, node: NodeId, why: String) -> HarnessError {
+        let local = if self.config.is_simulated { " --on local runs it as an ordinary process." } else { "" };
+        HarnessError::new(format!("run {}", self.name(node)), why)
+            .advise(format!("The program must be executable (chmod +x), and the first line of a script must name its interpreter.{local}"))
+    }
+
+    fn why_not(&self, kind: FaultKind) -> Option<&'static str> {
+        match kind {
+            FaultKind::Clock if !self.config.is_simulated => {
+                Some("the clocks of such programs change only with --on sim")
+            }
+            FaultKind::Partition
+            | FaultKind::Packets
+            | FaultKind::Kill
+            | FaultKind::Pause
+            | FaultKind::Clock => None,
+            _ => {
+                Some("programs that speak Maelstrom's protocol get partition, packets, kill, pause and clock")
+            }
+        }
+    }
+}
+
+impl Cluster for Programs {
+    fn nodes(&self) -> Vec<NodeId> {
+        NodeId::all(self.names.len() as u16)
+    }
+
+    fn abilities(&self) -> Abilities {
+        use CallKind::{Add, Assign, Cas, Count, Elements, Increment, Read, Txn, Write};
+        let ability = |kind| (kind, self.why_not(kind).map_or(Ok(()), |why| Err(why.to_owned())));
+        Abilities {
+            calls: vec![Read, Write, Cas, Txn, Add, Elements, Increment, Count, Assign],
+            faults: FaultKind::ALL.into_iter().map(ability).collect(),
+            messages: self.config.messages.clone(),
+        }
+    }
+
+    fn primaries(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    fn has_leader(&self) -> bool {
+        false
+    }
+
+    fn serving(&self) -> Vec<NodeId> {
+        self.nodes
+            .iter()
+            .zip(1..)
+            .filter(|(node, _)| node.stage == Stage::Serving)
+            .map(|(_, id)| NodeId(id))
+            .collect()
+    }
+
+    fn now(&self) -> Time {
+        self.processes.now()
+    }
+
+    fn start(&mut self) -> Result<(), HarnessError> {
+        let failed = |why| HarnessError::new("run programs in virtual time", why).advise("Use --on local.");
+        self.processes = match self.config.is_simulated {
+            true => Box::new(
+                SimulatedProcesses::new(self.names.len() as u16, self.config.rng.split("processes"))
+                    .map_err(failed)?,
+            ),
+            false => Box::new(RealProcesses::new()),
+        };
+        self.nodes().into_iter().try_for_each(|node| self.start_node(node))?;
+        while self.serving().len() < self.nodes.len() {
+            self.step(Time::NEVER)?;
+            let why = match self.reported.pop_front() {
+                Some(ClusterEvent::Violated(it)) => {
+                    format!("{}: {}. This violates {}", it.property, it.story, it.source)
+                }
+                Some(ClusterEvent::Exited { node, how }) => {
+                    format!("{} has ended before it answered init: {how}", self.name(node))
+                }
+                _ => continue,
+            };
+            return Err(HarnessError::new("start the nodes", why)
+                .advise("docs/reference/maelstrom.md describes the protocol."));
+        }
+        Ok(())
+    }
+
+    fn invoke(
+        &mut self,
+        process: ProcessId,
+        node: NodeId,
+        call: Call,
+        timeout: Duration,
+    ) -> Result<(), HarnessError> {
+        self.begin_call(process, node, call, timeout);
+        Ok(())
+    }
+
+    fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
+        self.apply(fault)
+    }
+
+    fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
+        let arrived = self.routes.arrived.len();
+        while self.reported.is_empty()
+            && !self.is_violated
+            && self.routes.arrived.len() == arrived
+            && self.step(until)?
+        {}
+        Ok(self.reported.pop_front())
+    }
+
+    fn record_messages(&mut self) {
+        self.routes.recorded = Some(Vec::new());
+    }
+
+    fn take_messages(&mut self) -> Vec<SentMessage> {
+        self.routes.recorded.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    fn await_messages(&mut self, kinds: Vec<MessageKind>) {
+        self.routes.named.extend(&kinds);
+        self.routes.awaited = kinds;
+    }
+
+    fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
+        std::mem::take(&mut self.routes.arrived)
+    }
+
+    fn reseed(&mut self, rng: &Rng) {
+        self.routes.reseed(rng);
+        self.processes.reseed(rng);
+    }
+
+    fn resource_usage(&self) -> ResourceUsage {
+        ResourceUsage { bytes_sent: Some(self.routes.bytes_sent), syncs: None }
+    }
+
+    fn count_messages(&self) -> Option<u64> {
+        Some(self.routes.sent)
+    }
+
+    fn log_epoch_ns(&self) -> Option<i64> {
+        Some(EPOCH_NS)
+    }
+
+    fn remarks(&self) -> Vec<String> {
+        let inexact = self.processes.inexact().map(|(node, why)| {
+            let node = node
+                .map(|node| format!("in {}, ", Address::Node(node).name(&self.names)))
+                .unwrap_or_default();
+            format!("a replay of this run may differ: {node}{why}")
+        });
+        inexact
+            .into_iter()
+            .chain(self.clients.remark())
+            .chain(self.unfinished_lines())
+            .chain(self.unsent_kinds())
+            .chain(self.journal.error.clone())
+            .collect()
+    }
+
+    fn stop(&mut self) -> Result<(), HarnessError> {
+        // This ends all processes, and frees the thread from its processor.
+        self.processes = Box::new(RealProcesses::new());
+        self.journal.flush();
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! Carries messages between nodes, services and clients.
+
+use crate::journal::Record;
+use crate::message::{Address, Message};
+use crate::nodes::Stage;
+use crate::programs::{Event, Programs};
+use cluster::{Cluster, SentMessage};
+use history::{Link, MessageKind, NodeId, Rng, Time};
+use serde_json::Value;
+use sim::{DelaySeed, Environment, Network};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The least and the greatest time that a message takes without any latency. It is fixed for each link, which so keeps the order.
+const HOP: [Duration; 2] = [Duration::from_micros(100), Duration::from_micros(400)];
+/// The largest number of messages that are recorded for the page.
+const MAX_RECORDED: usize = 1_000_000;
+
+pub struct Routes {
+    /// The faults of the links between nodes.
+    pub network: Network<Message>,
+    /// The time that each link takes, by sender and receiver; services are node 0.
+    hops: Vec<Vec<Duration>>,
+    rng: Rng,
+    /// The number and size of the messages that nodes and services have sent to each other.
+    pub sent: u64,
+    pub bytes_sent: u64,
+    delivered: u64,
+    pub recorded: Option<Vec<SentMessage>>,
+    /// The kinds of messages for which faults wait, and those of them that have arrived.
+    pub awaited: Vec<MessageKind>,
+    pub arrived: Vec<(MessageKind, NodeId)>,
+    /// The kinds that faults have awaited or impaired.
+    pub named: BTreeSet<MessageKind>,
+}
+
+impl Routes {
+    pub fn new(nodes: u16, rng: &Rng, is_steady: bool) -> Routes {
+        let (none, loss) = (Duration::ZERO, 0);
+        let perfect = Environment {
+            delay_min: none,
+            delay_mean: none,
+            loss,
+            duplicate: loss,
+            sync_mean: none,
+            drift: 0,
+        };
+        let mut network = Network::new(nodes.into(), perfect, rng.split("network"));
+        network.delay_seed = if is_steady { DelaySeed::from_rng(rng) } else { DelaySeed::default() };
+        let row = |from: u16| {
+            let mut rng = rng.split(&format!("links of {from}"));
+            (0..=nodes).map(|_| rng.span(HOP[0], HOP[1])).collect()
+        };
+        Routes {
+            network,
+            hops: (0..=nodes).map(row).collect(),
+            rng: rng.split("latencies"),
+            sent: 0,
+            bytes_sent: 0,
+            delivered: 0,
+            recorded: None,
+            awaited: Vec::new(),
+            arrived: Vec::new(),
+            named: BTreeSet::new(),
+        }
+    }
+
+    pub fn reseed(&mut self, rng: &Rng) {
+        self.network.reseed(rng);
+        self.rng = rng.split("latencies");
+    }
+}
+
+impl Programs {
+    /// Sends a message. Only those between two nodes meet faults, and those of clients have no latency.
+    pub(crate) fn send(&mut self, message: Message) {
+        let (now, routes) = (self.now(), &mut self.routes);
+        let ends = [message.from, message.to];
+        let [from, to] = ends.map(|end| if let Address::Node(node) = end { node } else { NodeId(0) });
+        let mut delay = routes.hops[usize::from(from.0)][usize::from(to.0)];
+        if !ends.iter().any(|end| matches!(end, Address::Client(_))) {
+            (routes.sent, routes.bytes_sent) =
+                (routes.sent + 1, routes.bytes_sent + message.body.len() as u64);
+            routes.network.delay_seed.reseed(&mut routes.rng, from.0, to.0, now);
+            delay += self.config.options.delay(&mut routes.rng);
+        }
+        let is_between_nodes = from.0 != 0 && to.0 != 0;
+        let arrivals = match is_between_nodes && from != to {
+            true => routes.network.send(now, Link { from, to }, || message.kind(), || message.clone()),
+            false => [Some(now), None],
+        };
+        let arrivals = arrivals.map(|time| time.map(|time| time + delay));
+        let arrives = arrivals.into_iter().flatten().min();
+        if let Some(recorded) =
+            routes.recorded.as_mut().filter(|it| is_between_nodes && it.len() < MAX_RECORDED)
+        {
+            recorded.push(SentMessage { sent: now, arrives, from, to, kind: message.kind() });
+        }
+        self.record(&message, arrives);
+        arrivals
+            .into_iter()
+            .flatten()
+            .for_each(|time| self.events.schedule(time, Event::Deliver(message.clone())));
+    }
+
+    pub(crate) fn record(&mut self, message: &Message, arrives: Option<Time>) {
+        if let Some(Ok(body)) = self.journal.is_kept().then(|| serde_json::from_str(&message.body)) {
+            let (src, dest) = (message.from.name(&self.names), message.to.name(&self.names));
+            self.journal.record(&Record { sent: self.now(), arrives, src: &src, dest: &dest, body });
+        }
+    }
+
+    /// Returns a remark if the faults name a kind of message that no node has sent.
+    pub(crate) fn unsent_kinds(&self) -> Option<String> {
+        let sent: BTreeSet<MessageKind> =
+            self.routes.recorded.as_ref()?.iter().map(|message| message.kind).collect();
+        let unsent = self.routes.named.difference(&sent).next()?;
+        let known = Vec::from_iter(sent.iter().map(MessageKind::to_string)).join(", ");
+        Some(format!("a fault names the message {unsent}, but the nodes sent each other only these: {known}"))
+    }
+
+    pub(crate) fn deliver(&mut self, message: Message) {
+        match message.to {
+            Address::Node(node) if self.node(node).stage == Stage::Down => {}
+            Address::Node(node) => {
+                if let (Some(early), Address::Node(_)) = (&mut self.node(node).early, message.from) {
+                    return early.push(message);
+                }
+                if !self.routes.awaited.is_empty() && matches!(message.from, Address::Node(_)) {
+                    let kind = Some(message.kind()).filter(|kind| self.routes.awaited.contains(kind));
+                    self.routes.arrived.extend(kind.map(|kind| (kind, node)));
+                }
+                self.processes.write(node, message.line(self.routes.delivered, &self.names).as_bytes());
+                self.routes.delivered += 1;
+            }
+            Address::Service(service) => {
+                let (request, user) = (
+                    serde_json::from_str(&message.body).unwrap_or(Value::Null),
+                    message.reply_address(&self.names),
+                );
+                let reply = self.services.answer(service, user, &request, &mut self.routes.rng);
+                // A service would answer itself for ever.
+                if !matches!(user, Address::Service(_)) {
+                    self.send(Message::new(message.to, user, &reply));
+                }
+            }
+            Address::Client(client) => self.receive_reply(client, &message),
+        }
+    }
+}

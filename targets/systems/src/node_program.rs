@@ -1,0 +1,95 @@
+//! Programs that speak Maelstrom's protocol as systems: the definition that stands for one, and what such definitions share.
+
+use crate::{Application, Definition};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+/// The driver by which a definition says that its process speaks the protocol.
+const DRIVER: &str = "maelstrom";
+
+/// The settings of all such definitions, with their defaults. docs/reference/maelstrom.md explains them.
+const SETTINGS: &str = r#"
+args = []
+availability = "none"
+env = {}
+latency = 0
+latency_dist = "constant"
+max_latency = "none"
+max_median_latency = "none"
+max_messages_per_op = "none"
+names = []
+topology = "grid"
+"#;
+
+/// Returns whether a file is a program: an executable for Linux, or a script that is no TOML.
+fn is_program(path: &Path) -> bool {
+    let mut head = [0; 4];
+    let is_read = path.is_file() && File::open(path).and_then(|mut file| file.read_exact(&mut head)).is_ok();
+    let is_toml = || {
+        std::fs::read_to_string(path)
+            .is_ok_and(|text| text.parse::<toml::Table>().is_ok_and(|it| !it.is_empty()))
+    };
+    let has_ending = path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"));
+    is_read && !has_ending && (head == *b"\x7fELF" || head.starts_with(b"#!") && !is_toml())
+}
+
+impl Definition {
+    /// Returns whether its process speaks Maelstrom's protocol on its standard streams.
+    pub fn speaks_maelstrom(&self) -> bool {
+        self.client.driver.as_deref() == Some(DRIVER)
+    }
+
+    /// Returns the definition that stands for a program; `None` if the file is none.
+    pub(crate) fn of_program(path: &Path) -> Option<Result<Definition, String>> {
+        let file = path.file_name().filter(|_| is_program(path))?.to_string_lossy();
+        // A link keeps its name, by which a program may choose what to do.
+        let home = path.with_file_name(".").canonicalize().ok()?;
+        let name = file.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-");
+        let [start, directory] = [format!("./{file}"), home.display().to_string()].map(toml::Value::from);
+        let text = format!(
+            "name = {name:?}\nnodes = 5\nclient = {{ driver = {DRIVER:?}, directory = {directory} }}\n\n[[process]]\nname = \"node\"\nstart = [{start}]\n"
+        );
+        Some(Definition::parse(&text, Some(home)))
+    }
+
+    /// Adds the settings and faults that such a definition need not name.
+    pub(crate) fn add_maelstrom_defaults(&mut self, has_guarantees: bool) {
+        let defaults: BTreeMap<String, Value> = toml::from_str(SETTINGS).unwrap_or_default();
+        self.settings = defaults.into_iter().chain(std::mem::take(&mut self.settings)).collect();
+        if !has_guarantees {
+            self.guarantees.faults = vec!["partition".to_owned()];
+        }
+    }
+
+    /// Refuses what such a definition cannot have.
+    pub(crate) fn check_for_maelstrom(&self, application: &Application) -> Result<(), String> {
+        let is_plain = |process: &crate::definition::Process| {
+            let has_commands =
+                !process.setup.is_empty() || !process.restart.is_empty() || process.unit.is_some();
+            let has_options = process.stop.is_some() || process.user.is_some() || process.ready.is_some();
+            !has_commands && !has_options && process.ports.is_empty() && process.files.is_empty()
+        };
+        let sections = self.source.parse::<toml::Table>().unwrap_or_default();
+        let known = ["name", "about", "nodes", "settings", "process", "client", "guarantees"];
+        let surplus = sections.keys().find(|key| !known.contains(&key.as_str()));
+        let surplus = surplus.or(self.client.options.keys().find(|key| *key != "directory")).or(self
+            .guarantees
+            .workloads
+            .keys()
+            .next());
+        match surplus {
+            Some(key) => Err(format!(
+                "with driver = {DRIVER:?}, a definition cannot have {key:?} (docs/reference/maelstrom.md)"
+            )),
+            None if self.processes.len() == 1 && is_plain(&self.processes[0]) => {
+                self.check_texts(application)
+            }
+            None => Err(format!(
+                "with driver = {DRIVER:?}, a definition has one [[process]], with `name`, `start` and `env`"
+            )),
+        }
+    }
+}
