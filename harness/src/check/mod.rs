@@ -4,6 +4,7 @@ pub mod analyze;
 pub mod check_file;
 pub mod extra_input;
 pub mod fault_results;
+pub(crate) mod limits;
 pub mod original_names;
 pub mod read_ahead;
 pub mod read_history;

@@ -8,6 +8,7 @@ use crate::spec::{EngineOptions, Target, compose, suggest};
 use cluster::HarnessError;
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use systems::{SHIPPED_DEFINITIONS, SystemSpec};
 
@@ -22,6 +23,14 @@ const EXAMPLE: [(&str, &str); 3] = [
 const SHOP: [(&str, &str); 2] = [
     ("shop.toml", include_str!("../../../targets/systems/examples/shop/shop.toml")),
     ("shop.py", include_str!("../../../targets/systems/examples/shop/shop.py")),
+];
+
+/// The third example: three nodes that speak Maelstrom's protocol.
+const NODES: [(&str, &str); 4] = [
+    ("echo.py", include_str!("../../../targets/maelstrom/nodes/echo.py")),
+    ("broadcast.go", include_str!("../../../targets/maelstrom/nodes/broadcast.go")),
+    ("raft.rs", include_str!("../../../targets/maelstrom/nodes/raft.rs")),
+    ("Cargo.toml", include_str!("../../../targets/maelstrom/nodes/manifest.toml")),
 ];
 
 /// The name of the definition that is written for a Compose file.
@@ -52,6 +61,7 @@ pub fn show(args: &ShowArgs) -> Exit {
 pub fn init(args: &InitArgs, name: &str) -> Exit {
     let (example, needs) = match name {
         "shop" => (&SHOP[..], "; they need PostgreSQL, Redis with Sentinel, and HAProxy"),
+        "maelstrom" => (&NODES[..], "; they need Python, Go and Rust"),
         _ => (&EXAMPLE[..], ""),
     };
     match write(&args.directory, example) {
@@ -59,6 +69,8 @@ pub fn init(args: &InitArgs, name: &str) -> Exit {
             let directory = args.directory.display();
             let definition = args.directory.join(example[0].0).display().to_string();
             let command = quote_for_shell(&["tribunal".to_owned(), "test".to_owned(), definition]);
+            let (command, name) =
+                if name == "maelstrom" { (command + " --workload echo", "echo") } else { (command, name) };
             let files = example.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
             terminal::print(&format!(
                 "wrote {files} to {directory}{needs}\n\nTest this example, then replace {name}.py by your service:\n\n  {command}\n"
@@ -97,7 +109,13 @@ fn write(directory: &Path, files: &[(&str, &str)]) -> Result<(), HarnessError> {
         .map_err(|error| HarnessError::new(format!("create {}", directory.display()), error))?;
     for (name, text) in files {
         let path = directory.join(name);
-        let created = fs::File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+        let mode = if text.starts_with("#!") { 0o777 } else { 0o666 };
+        let created = fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(&path)
+            .and_then(|mut file| file.write_all(text.as_bytes()));
         created.map_err(|error| {
             let error = HarnessError::new(format!("write {}", path.display()), error);
             error.advise("Choose a new directory: tribunal init DIR")

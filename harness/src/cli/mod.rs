@@ -11,6 +11,7 @@ mod execute;
 pub mod exit;
 mod generate;
 mod list;
+mod maelstrom;
 mod recorded;
 mod replay;
 mod runs;
@@ -35,20 +36,22 @@ pub fn main() -> ExitCode {
     if let Some(exit) = execute::execute(&std::env::args_os().collect::<Vec<_>>()) {
         return exit.into();
     }
-    let (parsed, matches) = match mapping::parse(typed::normalized(std::env::args_os())) {
-        Ok(parsed) => parsed,
-        Err(error) => {
-            let usage = error.use_stderr();
-            let _ = error.print();
-            return if usage { Exit::Usage } else { Exit::Valid }.into();
-        }
-    };
+    let (parsed, matches) =
+        match mapping::parse(typed::normalized(maelstrom::as_command(std::env::args_os().collect()))) {
+            Ok(parsed) => parsed,
+            Err(error) => {
+                let usage = error.use_stderr();
+                let _ = error.print();
+                return if usage { Exit::Usage } else { Exit::Valid }.into();
+            }
+        };
     if mapping::wants_json(&matches) {
         terminal::use_json();
     }
     let (args, mapping) = match parsed {
         Parsed::Known(args, mapping) => (*args, mapping),
         Parsed::Up(options) => return up::up(*options, mapping::suite_of(&matches)).into(),
+        Parsed::Maelstrom(options) => return maelstrom::test(&options).into(),
         Parsed::Fault(options) => return up::fault(&options).into(),
     };
     match args.command {

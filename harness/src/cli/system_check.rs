@@ -62,6 +62,11 @@ fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
         return Err(HarnessError::new(format!("try the definition of {name}"), why)
             .advise(format!("Use `tribunal test {name}`, or `tribunal doctor` without a system.")));
     };
+    if definition.speaks_maelstrom() {
+        let why = "it speaks Maelstrom's protocol, whose mistakes each test explains";
+        return Err(HarnessError::new(format!("try {name}"), why)
+            .advise(format!("Use `tribunal test {name} --nemesis none --workload NAME`.")));
+    }
     let guarantees = guarantees::check(definition)?;
     if args.on == Some(Target::Vm) {
         let why = "systems are tried without a virtual machine";

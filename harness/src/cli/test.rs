@@ -18,8 +18,9 @@ pub fn test(args: TestArgs, command: Vec<String>) -> Exit {
     let (quiet, system) = (args.quiet, args.system.clone());
     let prepared = spec_of(args).and_then(|(spec, why)| {
         // Without a run there is no banner that gives the reason.
-        let explain =
-            |_: &HarnessError| why.iter().for_each(|why| terminal::warn(&format!("not on netns: {why}")));
+        let explain = |_: &HarnessError| {
+            why.iter().for_each(|why| terminal::warn(&format!("--on auto chose local: {why}")))
+        };
         Ok((Test::from(TestSpec { command, ..spec }).prepare().inspect_err(explain)?, why))
     });
     match prepared {

@@ -45,7 +45,10 @@ fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessErro
     if spec.faults != Faults::Default || spec.swarm {
         return refused("`up` takes its faults from `tribunal fault`; for planned ones, use `tribunal test`");
     }
-    if spec.on.is_deterministic() || matches!(setup::system(&spec)?, SystemSpec::Protocol(_)) {
+    if spec.on.is_deterministic()
+        || crate::spec::programs::is_program(&spec.system)
+        || matches!(setup::system(&spec)?, SystemSpec::Protocol(_))
+    {
         return refused("that needs a system with a definition, on netns, local, docker or ssh");
     }
     let workload = spec.workload.clone().or_else(|| Some(workloads::own::NONE.to_owned()));

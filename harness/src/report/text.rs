@@ -27,7 +27,8 @@ const WIDTH: usize = 100;
 /// network namespaces; `None` if it did not. `path` is the run directory.
 pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String {
     let bug = file.bug.as_ref().map(|bug| format!(" with the bug {bug}")).unwrap_or_default();
-    let auto_reason = auto_reason.map(|why| format!(" (not on netns: {why})")).unwrap_or_default();
+    let better = if file.workload.starts_with(workloads::maelstrom::PREFIX) { "sim" } else { "netns" };
+    let auto_reason = auto_reason.map(|why| format!(" (not on {better}: {why})")).unwrap_or_default();
     let interval = file.nemesis_interval_ms;
     let swarm = format!("swarm: this seed injects {}, about every {interval} ms\n", file.nemesis_list);
     let swarm = if file.swarm { swarm } else { String::new() };
@@ -46,8 +47,10 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
 
 /// Returns the names of the nodes with their numbers, which plans, folders and evidence have; `None` if they have no roles.
 pub fn node_names(file: &TestFile) -> Option<String> {
-    let names: Vec<String> =
-        file.application.nodes.iter().zip(1..).map(|(name, id)| format!("{name} (n{id})")).collect();
+    let named = |(name, id): (&String, u16)| {
+        if *name == format!("n{id}") { name.clone() } else { format!("{name} (n{id})") }
+    };
+    let names: Vec<String> = file.application.nodes.iter().zip(1..).map(named).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 

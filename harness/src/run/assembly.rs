@@ -7,11 +7,12 @@ use super::deployment::Deployment;
 use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
 use crate::check::analyze::{self, CheckSpec};
+use crate::check::limits;
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, PlannedFaults};
 use crate::spec::rules::{Check, Rules};
-use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, setup, swarm};
+use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, programs, setup, swarm};
 use crate::store::observations::Observer;
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::{Budget, Report, Verdict};
@@ -132,9 +133,16 @@ impl Assembly {
         let own = rules.workload(workload.name).map(|(_, own)| own.names());
         let mut checks = rules.checks_of(&spec, workload.name);
         checks.retain(|check| test.only_check.as_ref().is_none_or(|name| *name == check.name));
+        let options = programs::definition(&system).map(programs::options).transpose()?;
+        let names =
+            options.as_ref().map_or_else(|| Ok(system.application().roles.names()), |it| it.names(nodes));
         let application = ApplicationFacts {
-            nodes: system.application().roles.names(),
-            checks: checks.iter().map(|check| check.name.clone()).collect(),
+            nodes: names.map_err(|why| HarnessError::new("name the nodes", why))?,
+            checks: checks
+                .iter()
+                .map(|check| check.name.clone())
+                .chain(options.map(|_| limits::NAME.to_owned()))
+                .collect(),
             faults: Vec::new(),
             operations: own
                 .or_else(|| (workload.name == NONE).then(Vec::new))
@@ -178,7 +186,10 @@ impl Assembly {
             run: RunFacts { workload: Some(self.workload.name.to_owned()), seed: Some(self.seed) },
             ..Deployment::new(spec.on.clone(), self.system.clone(), self.nodes, self.spares, home.to_owned())
         };
-        let cluster = deployment.prepare()?;
+        let cluster = match programs::definition(&self.system).filter(|_| deployment.client.is_none()) {
+            Some(definition) => super::programs::cluster(self, definition, home)?,
+            None => deployment.prepare()?,
+        };
         let abilities = deployment.abilities(cluster.as_ref());
         let faults = PlannedFaults::new(spec, &self.system, self.nodes, &abilities, &rng)?;
         setup::check_calls(&self.workload, &self.system, &abilities)?;
@@ -306,6 +317,12 @@ impl Assembly {
         Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
     }
 
+    /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems.
+    pub fn check_limits(&self, history: &History, cluster: &dyn Cluster) -> Option<Report> {
+        let options = programs::options(programs::definition(&self.system)?).ok()?;
+        Some(limits::report(&options.limits, history, cluster.count_messages()?))
+    }
+
     /// Runs and checks the test in memory.
     ///
     /// # Errors
@@ -329,8 +346,10 @@ impl Assembly {
             by_hand: None,
         };
         let end = self.execute(&mut deployed, recording, stop)?;
+        deployed.cluster.stop()?;
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
-        let reports = self.check(&history, &deployed.faults)?;
+        let limits = Vec::from_iter(self.check_limits(&history, deployed.cluster.as_ref()));
+        let reports = [limits, self.check(&history, &deployed.faults)?].concat();
         Ok(Simulated {
             verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
             reports,

@@ -559,7 +559,7 @@ impl<'r, W: Write> Run<'r, W> {
         }
         let executed = self.execute_actions();
         let limit = self.cluster.now() + self.config.heal;
-        while self.injecting > 0 && self.cluster.now() < limit {
+        while self.injecting > 0 && self.cluster.now() < limit && !self.violated {
             self.receive_events(limit)?;
         }
         executed?;

@@ -13,6 +13,7 @@ mod online_check;
 mod own_client;
 mod prepared;
 mod processes;
+mod programs;
 mod result;
 mod test;
 pub(crate) mod trial;

@@ -197,6 +197,9 @@ impl PreparedTest {
 
     /// Runs the checks of the definition that do not need the system. Stores and returns the reports of all.
     fn check_rules(&self, history: &History, stop: &AtomicBool) -> Result<Vec<Report>, HarnessError> {
+        if let Some(limits) = self.assembly.check_limits(history, self.deployed.cluster.as_ref()) {
+            return self.run_directory.write_json(CHECKS_FILE, &[&limits]).map(|()| vec![limits]);
+        }
         let (SystemSpec::Defined(definition), checks @ [_, ..]) =
             (&self.assembly.system, &self.assembly.checks[..])
         else {
@@ -367,7 +370,9 @@ impl PreparedTest {
         let end = self.assembly.execute(&mut self.deployed, recording, stop);
         reporter.status("");
         let end = end?;
+        self.deployed.cluster.remarks().iter().for_each(|remark| reporter.warning(remark));
         self.observations = observer.finish(self.deployed.cluster.take_messages());
+        self.observations.epoch_ns = self.deployed.cluster.log_epoch_ns().or(self.observations.epoch_ns);
         let by_check =
             stop_main.filter(|flag| flag.load(Ordering::Relaxed)).map(|_| "a check is violated".to_owned());
         self.early_violation = online_check.and_then(OnlineCheck::finish).or(by_check);

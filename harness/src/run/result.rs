@@ -89,8 +89,8 @@ impl RunResult {
     /// Writes the results into the run directory.
     pub(crate) fn write(&mut self) -> Result<(), HarnessError> {
         let valid = self.analysis.verdict == Verdict::Valid;
-        if valid {
-            // They explain nothing then, and are larger than the history.
+        // They explain nothing then, and are larger than the history; but the author of a node wants to see what it does.
+        if valid && !self.file.workload.starts_with(workloads::maelstrom::PREFIX) {
             self.observations.messages.clear();
         }
         let observed = match self.observations == Observations::default() {

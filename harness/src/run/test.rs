@@ -137,7 +137,7 @@ impl Test {
     /// Those of [`Test::run`].
     pub fn run_with(&self, reporter: &mut dyn Reporter) -> Result<RunResult, HarnessError> {
         let (on, why) = self.spec.on.clone().resolve_for(&self.spec.system)?;
-        why.iter().for_each(|why| reporter.warning(&format!("not on netns: {why}")));
+        why.iter().for_each(|why| reporter.warning(&format!("--on auto chose local: {why}")));
         let mut result = self.clone().on(on).prepare()?.run(reporter, &AtomicBool::new(false))?;
         if let Err(error) = result.write() {
             result.failure.get_or_insert(error);

@@ -7,6 +7,7 @@ pub(crate) mod guarantees;
 mod input;
 pub(crate) mod operations;
 pub(crate) mod passwords;
+pub(crate) mod programs;
 pub(crate) mod rules;
 pub(crate) mod setup;
 pub(crate) mod suggest;

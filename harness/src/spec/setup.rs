@@ -2,7 +2,9 @@
 
 use super::rules::{Method, Rules};
 use super::target::SPARES;
-use super::{Setting, Target, TestSpec, TxnLength, compose, faults, guarantees, passwords, suggest};
+use super::{
+    Setting, Target, TestSpec, TxnLength, compose, faults, guarantees, passwords, programs, suggest,
+};
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use protocols::Bug;
@@ -45,6 +47,11 @@ pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workl
             own_workload(args, name, rules, &settings, &rng).map_err(refused)?,
             SINGLE_LEVEL.to_owned(),
         ));
+    }
+    if programs::definition(system).is_some() {
+        let entry = programs::workload(args).map_err(refused)?;
+        let level = entry.level(args.expect.as_deref().unwrap_or(entry.levels()[0])).map_err(refused)?;
+        return Ok((entry.workload(&settings, Some(level), rng).map_err(refused)?, level.to_owned()));
     }
     let found = workloads::lookup(name).map_err(|why| {
         let known = workloads::WORKLOADS
@@ -106,6 +113,9 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
     };
     let set = revealed(&args.set, passwords::setting)?;
     let system = system.with_options(&set, &revealed(&args.client_option, passwords::client_option)?)?;
+    if let Some(definition) = programs::definition(&system) {
+        return programs::check(args, definition).map(|()| system.clone());
+    }
     if let SystemSpec::Defined(definition) = &system {
         guarantees::check(definition)
             .map_err(|error| HarnessError { doing: format!("test {}", args.system), ..error })?;

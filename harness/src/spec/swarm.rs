@@ -34,6 +34,9 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     // The workloads take turns, so that a few consecutive seeds use all of them.
     let workload = documented.get((seed % documented.len().max(1) as u64) as usize).copied();
     let concurrency = rng.pick(&CONCURRENCY).copied().unwrap_or("2n");
+    // Maelstrom's clients follow no redirect, so a leader without a client of its own might serve none.
+    let concurrency =
+        if concurrency == "3" && super::programs::definition(system).is_some() { "n" } else { concurrency };
     let timeout = Duration::from_millis(rng.pick(&TIMEOUTS_MS).copied().unwrap_or(1_000));
     // On a busy machine, a sound system would miss a shorter one.
     let timeout = if args.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
@@ -53,7 +56,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         delay_threads: args.delay_threads || delay_threads,
         ..args
     };
-    if let Target::Sim(options) = &mut drawn.on {
+    if let (Target::Sim(options), SystemSpec::Protocol(_)) = (&mut drawn.on, system) {
         options.snapshot_every = options.snapshot_every.or(snapshots);
     }
     // Each workload accepts only some of these.

@@ -148,6 +148,9 @@ impl Target {
 
     /// Like [`Target::resolve`], but chooses containers for a system with a Compose file.
     pub(crate) fn resolve_for(self, system: &str) -> Result<(Target, Option<String>), HarnessError> {
+        if self == Target::Auto && super::programs::is_program(system) {
+            return Ok(super::programs::default_target());
+        }
         let needs_engine = self == Target::Auto && super::compose::is_project(system);
         if needs_engine { Ok((Target::Docker(EngineOptions::default()), None)) } else { self.resolve() }
     }

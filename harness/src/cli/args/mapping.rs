@@ -1,5 +1,6 @@
 //! The options and commands that stand beside the public types of arguments, which are fixed: a mapping, `--json`, `up`, and others.
 
+use crate::cli::args::maelstrom::MaelstromArgs;
 use crate::cli::args::{Args, STORE, TestArgs, of_runs, store};
 use crate::run::by_hand;
 use clap::builder::ArgPredicate;
@@ -70,11 +71,11 @@ pub fn suite_of(matches: &ArgMatches) -> Vec<String> {
 const EXAMPLE: &str = "example";
 
 fn example() -> Arg {
-    let help = "Example to write: a key-value service, or a shop with PostgreSQL, Redis and a load balancer";
+    let help = "Example to write: a key-value service, a shop with PostgreSQL, Redis and a load balancer, or nodes for Maelstrom's protocol";
     Arg::new(EXAMPLE)
         .long(EXAMPLE)
         .value_name("NAME")
-        .value_parser(["kv", "shop"])
+        .value_parser(["kv", "shop", "maelstrom"])
         .default_value("kv")
         .help(help)
 }
@@ -140,18 +141,26 @@ pub enum Parsed {
     Known(Box<Args>, MappingArgs),
     Up(Box<TestArgs>),
     Fault(FaultArgs),
+    Maelstrom(Box<MaelstromArgs>),
 }
 
 /// Returns whether one of those commands has `--json`.
 pub fn wants_json(matches: &ArgMatches) -> bool {
+    let matches = matches.subcommand_matches("maelstrom").unwrap_or(matches);
     matches.subcommand().is_some_and(|(name, options)| REPORTING.contains(&name) && options.get_flag(JSON))
 }
 
 /// Returns the whole command line of the program: that of [`Args`], and the options of this module.
 pub fn command() -> clap::Command {
     let fault = <FaultArgs as clap::Args>::augment_args(clap::Command::new("fault"));
-    Args::command().subcommands([up().display_order(0), fault.display_order(0)]).mut_subcommands(|command| {
-        match command.get_name() {
+    let maelstrom = clap::Command::new("maelstrom")
+        .about("Run the command line of Maelstrom, as does a link of that name")
+        .subcommand(<MaelstromArgs as clap::Args>::augment_args(clap::Command::new("test")).arg(json()))
+        .subcommand_required(true)
+        .arg_required_else_help(true);
+    Args::command()
+        .subcommands([up(), fault, maelstrom].map(|command| command.display_order(0)))
+        .mut_subcommands(|command| match command.get_name() {
             "check" => <MappingArgs as clap::Args>::augment_args(command).arg(
                 of_runs::trust()
                     .help("Run the checks that the definition of a downloaded or copied run names"),
@@ -160,8 +169,7 @@ pub fn command() -> clap::Command {
             "init" => with_compose(command.arg(example())),
             name if REPORTING.contains(&name) => command.arg(json()),
             _ => command,
-        }
-    })
+        })
 }
 
 /// Parses the words of a command line.
@@ -174,6 +182,9 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<(Parsed, ArgMa
     let parsed = match matches.subcommand() {
         Some(("up", options)) => Parsed::Up(Box::new(TestArgs::from_arg_matches(options)?)),
         Some(("fault", options)) => Parsed::Fault(FaultArgs::from_arg_matches(options)?),
+        Some(("maelstrom", command)) => Parsed::Maelstrom(Box::new(MaelstromArgs::from_arg_matches(
+            command.subcommand_matches("test").unwrap_or(command),
+        )?)),
         _ => Parsed::Known(Box::new(Args::from_arg_matches(&matches)?), mapping.unwrap_or_default()),
     };
     Ok((parsed, matches))

@@ -1,6 +1,7 @@
 //! The command line as typed: flags, values and help texts.
 
 mod byte_size;
+pub(crate) mod maelstrom;
 pub(crate) mod mapping;
 mod of_runs;
 pub(crate) mod spec;

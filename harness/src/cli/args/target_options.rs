@@ -120,7 +120,12 @@ pub fn warn_without_effect(args: &TestArgs) {
             on.as_str(),
             "a simulated run ends before it could be stopped",
         ),
-        (args.keep_data && simulated, "--keep-data", &on, "simulated nodes have no data directories"),
+        (
+            args.keep_data && simulated && !spec::programs::is_program(&args.system),
+            "--keep-data",
+            &on,
+            "simulated nodes have no data directories",
+        ),
         (
             types_program && !args.on.copies_program(),
             "--static-binary",
@@ -196,5 +201,9 @@ pub fn resolve(target: Target) -> Result<(Target, Option<String>), HarnessError>
 
 /// Like [`resolve`], but chooses containers for a system with a Compose file.
 pub(crate) fn resolve_for(target: Target, system: &str) -> Result<(Target, Option<String>), HarnessError> {
+    if target == Target::Auto && spec::programs::is_program(system) {
+        let (_, why) = spec::programs::default_target();
+        return Ok((if why.is_some() { Target::Local } else { Target::Sim }, why));
+    }
     resolve(if target == Target::Auto && spec::compose::is_project(system) { Target::Docker } else { target })
 }

@@ -111,7 +111,11 @@ fn value(arg: &Arg, text: &str) -> String {
         TypeId::of::<i64>(),
         TypeId::of::<f64>(),
     ];
-    let known = |name: &str| workloads::lookup(name).map_or(name, |workload| workload.name).to_owned();
+    // Maelstrom's names mean workloads of their own if the system speaks its protocol.
+    let known = |name: &str| match workloads::maelstrom::lookup(name) {
+        Ok(_) => typed::name(name),
+        Err(_) => workloads::lookup(name).map_or(name, |workload| workload.name).to_owned(),
+    };
     match arg.get_id().as_str() {
         // Anything else is a file.
         "system" | "systems" => {
@@ -130,7 +134,7 @@ fn number(text: &str) -> String {
 }
 
 /// Returns a name in normal form, or each name in a list such as `Kill:Primaries, pause@new_leader`.
-fn names(text: &str) -> String {
+pub(super) fn names(text: &str) -> String {
     const SEPARATORS: [char; 5] = [',', ':', '@', '+', '='];
     let piece = |piece: &str| {
         let name = piece.trim_end_matches(SEPARATORS);
@@ -153,7 +157,7 @@ mod tests {
         for (typed, exact) in [
             (
                 "test Raft --on SIM -w lin-kv --expect :Linearizable",
-                "test raft --on sim --workload register --expect linearizable",
+                "test raft --on sim --workload lin-kv --expect linearizable",
             ),
             (
                 "test raft --nemesis Kill:Primaries -q --nemesis=pause@NEW_LEADER",

@@ -22,7 +22,7 @@ pub fn choose_faults(options: &[String]) -> bool {
 
 /// Returns the target of a comparison of these systems whose options name none.
 pub fn default_target(systems: &[String]) -> Target {
-    let simulated = systems.iter().all(|name| protocols::catalog::lookup(name).is_some());
+    let simulated = systems.iter().all(|name| crate::spec::programs::is_simulated(name));
     if simulated { Target::Sim } else { Target::Auto }
 }
 

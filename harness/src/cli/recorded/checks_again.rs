@@ -24,6 +24,11 @@ pub fn reports(
     if test.application.checks.is_empty() {
         return Vec::new();
     }
+    if test.workload.starts_with(workloads::maelstrom::PREFIX)
+        && test.application.checks == [crate::check::limits::NAME]
+    {
+        return rules::stored(run, &test.application.checks, history);
+    }
     let again = |spec: TestSpec| {
         if !trusted && !seal::is_own(&run.path.join("."), test) {
             return Err(

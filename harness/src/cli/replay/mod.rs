@@ -8,12 +8,13 @@ use super::exit::Exit;
 use super::recorded::run::RecordedRun;
 use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
+use crate::check::analyze;
 use crate::run::{Executor, PreparedTest, Silent, Test, extension};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{Branch, Faults, Operations, Target, TestSpec};
 use checkers::Verdict;
 use cluster::HarnessError;
-use history::Time;
+use history::{History, Time};
 use repeated_runs::RepeatedRuns;
 use std::fs;
 use std::time::Duration;
@@ -80,19 +81,35 @@ fn look_inside(args: &ReplayArgs, run: &RecordedRun, until: Time) -> Result<Exit
 
 fn once(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
     let repeated = repeated(args, run)?;
+    // The new run takes over the link `latest`.
+    let recorded = run.run_directory.history_path().canonicalize();
     let result = super::test::run(prepared(args, run, &repeated)?, None, false)?;
     let (digest, exact) = (result.analysis.digest.clone(), run.spec.on.is_deterministic());
+    let difference = (exact && run.digest.as_ref() != Some(&digest))
+        .then(|| first_difference(&analyze::read(&recorded.ok()?).ok()?.0, &result.history));
     let exit = super::test::publish(result, false);
     match &run.digest {
         Some(recorded) if exact && *recorded == digest => {
             terminal::print("replay:     the history is the same, event for event\n");
         }
         Some(_) if exact => {
-            terminal::warn(&format!("the history differs from the recorded one{}", reason(run)))
+            terminal::warn(&format!("the history differs from the recorded one{}", reason(run)));
+            difference.flatten().iter().for_each(|lines| terminal::continue_warning(lines));
         }
         _ => {}
     }
     Ok(exit)
+}
+
+/// Describes the first event in which two histories differ.
+fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
+    let index = (0..recorded.len().max(repeated.len()))
+        .find(|index| recorded.entries().get(*index) != repeated.entries().get(*index))?;
+    let [before, now] = [recorded, repeated].map(|history| {
+        let event = history.entries().get(index).map(|entry| format!("{} ns, {}", entry.time.0, entry.event));
+        event.map_or_else(|| "nothing".to_owned(), |event| event.chars().take(200).collect())
+    });
+    Some(format!("  event {index} was: {before}\n  now it is: {now}"))
 }
 
 /// Repeats a run on real processes and counts how often it failed again.
@@ -133,6 +150,9 @@ fn reason(run: &RecordedRun) -> String {
     let (recorded, own) = (&run.test.version, env!("CARGO_PKG_VERSION"));
     match run.spec.on {
         Target::Vm(_) => "; this is expected with --inexact, and if a run was interrupted".to_owned(),
+        _ if run.test.workload.starts_with(workloads::maelstrom::PREFIX) => {
+            "; this is expected if the program or its runtime has changed, or a run was interrupted or warned of it".to_owned()
+        }
         _ if recorded == own => "; if neither run was interrupted, please report this bug".to_owned(),
         _ => format!(": version {recorded} recorded it, this is {own}"),
     }

@@ -211,7 +211,7 @@ impl Combination {
         let mut tests = Vec::new();
         for system in &self.systems {
             // Options of the user come later and so take precedence.
-            let target = if protocols::catalog::lookup(system).is_some() { "sim" } else { "auto" };
+            let target = if crate::spec::programs::is_simulated(system) { "sim" } else { "auto" };
             let chosen = self.options.iter().any(|option| option == "--on" || option.starts_with("--on="));
             let on = if chosen { Vec::new() } else { vec!["--on".to_owned(), target.to_owned()] };
             for workload in choices("--workload", &self.workloads) {

@@ -159,7 +159,8 @@ impl Search {
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
             best: whole,
             is_rule: file.application.checks.contains(&report.checker),
-            has_roles: !file.application.nodes.is_empty(),
+            has_roles: !file.application.nodes.is_empty()
+                && !file.workload.starts_with(workloads::maelstrom::PREFIX),
             base: test.with(without_parts),
             tries: limits.tries,
             limit: checkers::Budget::new(limits.time.unwrap_or(time_budget), 0).deadline,

@@ -45,6 +45,8 @@ pub struct Columns {
     text: String,
     /// For each event of an anomaly, the index of its operation in the columns.
     places: BTreeMap<usize, u32>,
+    /// The numbers of these messages among all, and that of the one at the first anomaly.
+    pub shown: (std::ops::Range<usize>, usize),
     /// The names of the kinds of messages. Messages refer to them by index.
     pub kinds: Vec<String>,
     /// The nodes that occur in the operations and messages.
@@ -157,6 +159,7 @@ impl Columns {
     fn add_messages(&mut self, messages: &[Message], window: &Window, first: Option<Time>) {
         let near = first.map_or(0, |time| messages.partition_point(|message| message.0 < time));
         let begin = near.saturating_sub(MAX_MESSAGES / 2).min(messages.len().saturating_sub(MAX_MESSAGES));
+        self.shown = (begin..messages.len().min(begin + MAX_MESSAGES), near);
         let mut kinds: Vec<MessageKind> = Vec::new();
         let mut before = window.begin.0 / window.tick;
         for (sent, arrives, from, to, kind) in messages.iter().skip(begin).take(MAX_MESSAGES) {

@@ -4,6 +4,7 @@
 //! JSON as a `u32`, the JSON padded to four bytes, the columns of operations and messages (`columns.rs`), and a line of
 //! text for each operation. All numbers are little-endian.
 
+mod bodies;
 mod columns;
 mod leases;
 mod node_states;
@@ -125,6 +126,7 @@ impl ReportPage {
             "operations": columns.operations(),
             "messages": columns.messages(),
             "kinds": columns.kinds,
+            "bodies": self.run.as_ref().map(|run| bodies::read(run, &self.names, &columns.shown.0, columns.shown.1)),
             "nodes": self.nodes(analysis, history, columns),
             "names": self.names,
             "phases": phases.collect::<Vec<_>>(),

@@ -442,6 +442,18 @@ function drawMessages(track) {
   }
 }
 
+/** Returns the bodies of the messages that a node sent or received at about this time. */
+function bodiesAt(node, time, near) {
+  const [before, bodies] = meta.bodies ?? [0, []], found = [];
+  for (let i = search(messages.start, time - near - 0.5); i < search(messages.start, time + near) && found.length < 6; i++) {
+    const from = messages.route[i] & 255, to = (messages.route[i] >> 8) & 255, lost = messages.took[i] === NONE;
+    const isSent = from === node && messages.start[i] >= time - near;
+    const isReceived = to === node && !lost && Math.abs(messages.start[i] + messages.took[i] * meta.tick - time) <= near;
+    if (bodies[i - before] && (isSent || isReceived)) found.push(`${nameOf(from)} → ${nameOf(to)}${lost ? " (lost)" : ""}  ${bodies[i - before]}`);
+  }
+  return found;
+}
+
 function drawLanes(track) {
   const height = track.laneHeight, inner = height > 8 ? height - 4 : Math.max(2, height - 1);
   for (let lane = 0; lane < lanes.count; lane++) {
@@ -536,7 +548,7 @@ function pointAt(event) {
   if (track?.rows) {
     const node = meta.nodes[Math.floor((top - track.top - 2) / NODE_ROW)], near = 4 * (view.to - view.from) / width;
     const lines = meta.logs.slice(logsFrom(time - near), logsFrom(time + near)).filter((line) => line[1] === node);
-    text = lines.slice(0, 8).map((line) => line[2]).join("\n");
+    text = [...bodiesAt(node, time, near), ...lines.slice(0, 8).map((line) => line[2])].join("\n");
   }
   tip.hidden = !text;
   tip.textContent = text.length > 1500 ? text.slice(0, 1500) + " …" : text;
@@ -665,7 +677,7 @@ function anomalies() {
       if (shape) select(byEvent(+shape.dataset.event)); else picture.classList.toggle("enlarged");
     });
     place.replaceChildren(
-      make("h2", {}, anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : ""), make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
+      make("h2", {}, anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : ""), anomaly.checker === anomaly.name ? null : make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
       same.length < 2 ? "" : make("div", { class: "row" }, make("button", { onclick: () => open(same[(at + same.length - 1) % same.length]) }, "←"),
         make("span", {}, `${at + 1} of ${same.length}`), make("button", { onclick: () => open(same[(at + 1) % same.length]) }, "→")),
       anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "",
@@ -699,7 +711,7 @@ function timeline() {
   let typing;
   field.addEventListener("input", () => { clearTimeout(typing); typing = setTimeout(() => filter(find(field.value), "match"), 150); });
   field.addEventListener("keydown", (event) => event.key === "Enter" && next(event.shiftKey ? -1 : 1));
-  const arrows = make("button", { id: "arrows", "aria-pressed": "false", onclick: ({ target }) => {
+  const arrows = make("button", { id: "arrows", "aria-pressed": String(Boolean(meta.bodies?.[1].length)), onclick: ({ target }) => {
     target.setAttribute("aria-pressed", target.getAttribute("aria-pressed") !== "true"); redraw(); } }, "messages");
   pointer();
   const sample = (style, text) => make("span", {}, make("i", { style }), text);
@@ -778,7 +790,7 @@ async function start() {
   addEventListener("beforeprint", () => { colours = LIGHT; renew(); });
   addEventListener("afterprint", () => { colours = dark.matches ? DARK : LIGHT; renew(); });
   // For tests: draws at once and returns the milliseconds that it took.
-  window.report = { show, select, find, filter, view, meta, ops, timed: () => { const begun = performance.now(); draw(); return performance.now() - begun; } };
+  window.report = { bodiesAt, show, select, find, filter, view, meta, ops, timed: () => { const begun = performance.now(); draw(); return performance.now() - begun; } };
 }
 
 start().catch((error) => { $("page").replaceChildren(make("p", {}, `This page cannot be shown: ${error}. It needs a browser of 2023 or later.`)); });

@@ -1,0 +1,95 @@
+//! Programs that speak Maelstrom's protocol as systems: their settings, targets and workloads.
+
+use super::{Faults, Target, TestSpec};
+use cluster::HarnessError;
+use history::MessageKind;
+use linux::virtual_time::Supervisor;
+use maelstrom::Options;
+use systems::{Definition, SystemSpec};
+use workloads::WorkloadInfo;
+
+/// Returns the definition of a system if it is such a program.
+pub fn definition(system: &SystemSpec) -> Option<&Definition> {
+    if let SystemSpec::Defined(definition) = system {
+        definition.speaks_maelstrom().then_some(definition)
+    } else {
+        None
+    }
+}
+
+/// Returns whether the system with this name is such a program.
+pub fn is_program(system: &str) -> bool {
+    systems::names_file(system) && systems::find(system).is_ok_and(|system| definition(&system).is_some())
+}
+
+/// Returns whether the system with this name can run in the simulator here: a protocol of the reference node, or such a program.
+pub fn is_simulated(system: &str) -> bool {
+    protocols::catalog::lookup(system).is_some() || is_program(system) && Supervisor::check_support().is_ok()
+}
+
+/// Chooses their target: the simulator if it works here. The text is the reason for local processes.
+pub fn default_target() -> (Target, Option<String>) {
+    Supervisor::check_support().map_or_else(|why| (Target::Local, Some(why)), |()| (Target::sim(), None))
+}
+
+/// Returns the settings of such a definition.
+///
+/// # Errors
+/// If one is invalid.
+pub fn options(definition: &Definition) -> Result<Options, HarnessError> {
+    Options::of(&definition.settings)
+        .map_err(|why| HarnessError::new(format!("use the settings of {}", definition.name), why))
+}
+
+/// Returns the workload of a test.
+///
+/// # Errors
+/// If the protocol has none of its name.
+pub fn workload(spec: &TestSpec) -> Result<&'static WorkloadInfo, String> {
+    spec.workload.as_deref().map_or(Ok(&workloads::maelstrom::WORKLOADS[0]), workloads::maelstrom::lookup)
+}
+
+/// Refuses a test that such a program cannot have.
+///
+/// # Errors
+/// If it is one.
+pub fn check(spec: &TestSpec, definition: &Definition) -> Result<(), HarnessError> {
+    let refused = |what: &str, why: &str| Err(HarnessError::new(format!("use {what}"), why));
+    let limits = options(definition)?.limits;
+    let has_elements = workload(spec).is_ok_and(|it| it.calls.contains(&history::CallKind::Add));
+    match &spec.on {
+        _ if !spec.command.is_empty() => {
+            refused("a command after --", "give the arguments of the program as --set 'args=[\"…\"]'")
+        }
+        _ if spec.delay_threads => {
+            refused("--delay-threads", "with --on sim, the seed orders the threads of such a program")
+        }
+        _ if limits.latency.or(limits.median_latency).is_some() && !has_elements => {
+            refused("a limit on the latency", "only the workloads broadcast and g-set measure it")
+        }
+        Target::Sim(options) if options.snapshot_every.is_some() => {
+            refused("--snapshot-every", "it applies to protocols such as raft")
+        }
+        Target::Sim(_) => Supervisor::check_support()
+            .map_err(|why| HarnessError::new("use --on sim", why).advise("Use --on local.")),
+        Target::Local | Target::Auto => Ok(()),
+        other => refused(
+            &format!("--on {}", other.name()),
+            "a program that speaks Maelstrom's protocol runs with --on sim or --on local",
+        ),
+    }
+}
+
+/// Returns the kinds of messages that the faults of a test name. Which ones a program has shows only when it runs.
+pub fn named_messages(faults: &Faults) -> Vec<MessageKind> {
+    let (text, markers) = match faults {
+        Faults::List(text) => (text.as_str(), ["received:", "="]),
+        Faults::File { text, .. } => (text.as_str(), ["received:", "only"]),
+        Faults::Default | Faults::Plan(_) => return Vec::new(),
+    };
+    let rests = markers.into_iter().flat_map(|marker| text.split(marker).skip(1));
+    let words = rests.filter_map(|rest| {
+        rest.split([',', ':', '@', '"', '\'', '=', ' ', '\n']).find(|word| !word.is_empty())
+    });
+    words.filter_map(|word| history::typed::name(word).parse().ok()).collect()
+}
