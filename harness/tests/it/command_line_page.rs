@@ -43,12 +43,11 @@ fn option(arg: &Arg) -> String {
 
 fn section(command: &Command) -> String {
     let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
+    // `maelstrom` has only `test`.
+    let (name, command) = (command.get_name(), command.get_subcommands().next().unwrap_or(command));
     let usage = command.clone().render_usage().to_string().replacen("Usage: ", "", 1);
-    let mut text = format!(
-        "\n## {}\n\n{}\n\n```text\n{usage}\n```\n\n",
-        command.get_name(),
-        markdown(&about.unwrap_or_default())
-    );
+    let mut text =
+        format!("\n## {name}\n\n{}\n\n```text\n{usage}\n```\n\n", markdown(&about.unwrap_or_default()));
     text.extend(
         command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help").map(option),
     );

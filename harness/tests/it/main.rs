@@ -31,6 +31,7 @@ mod library;
 mod liveness;
 mod local;
 mod log_damage;
+mod maelstrom;
 mod malformed;
 mod manual;
 mod members;

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 /// Opens a page in Chromium, executes `script`, the body of an asynchronous function, once the page is ready, and returns
 /// its result.
-fn opened(page: &Path, script: &str) -> Value {
+pub fn opened(page: &Path, script: &str) -> Value {
     let chromium = ["chromium", "google-chrome"].into_iter().find(|name| {
         Command::new(name).arg("--version").output().is_ok_and(|output| output.status.success())
     });

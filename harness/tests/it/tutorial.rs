@@ -26,6 +26,10 @@ fn run_in_shell(line: &str, directory: &Path) -> ProgramResult {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("exec 2>&1; {}", line.replace("cargo run --", "tribunal"))]);
     shell.current_dir(directory).env_clear().env("PATH", path);
+    // Compilers need them.
+    shell.envs(
+        std::env::vars().filter(|(name, _)| ["HOME", "CARGO_HOME", "RUSTUP_HOME"].contains(&name.as_str())),
+    );
     ProgramResult::of(shell.output().expect("there is a shell"))
 }
 
@@ -92,4 +96,10 @@ fn soak_the_chapter_on_shrinking_shows_what_the_program_prints() {
 #[ignore = "real: needs python3"]
 fn the_bug_of_the_tutorial_is_found_shrunk_reported_and_mended() {
     follow(&["docs/tutorial/own-system.md", "docs/tutorial/rules.md", "docs/tutorial/ci.md"]);
+}
+
+#[test]
+#[ignore = "soak: compiles two nodes, and sweeps 1,000 seeds"]
+fn soak_the_bug_of_the_raft_node_is_found_shrunk_and_mended() {
+    follow(&["docs/tutorial/node.md"]);
 }
