@@ -88,6 +88,6 @@ while line := backlog or sys.stdin.readline():
         with open("starts", "a") as starts:
             print("started at", round(time.time()), file=starts)
     is_local = body["type"] in ("init", "topology", "echo")
-    result = {"echo": body.get("echo", "").upper() if bug == "shouts" else body.get("echo")} if is_local else update(lambda it: execute(it, body))
+    result = {"echo": body.get("echo", "").upper() if bug == "shouts" else body.get("echo")} if is_local else update(lambda it, body=body: execute(it, body))
     print("answered", body["type"], file=sys.stderr)
     send(message["src"], {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], **result})
