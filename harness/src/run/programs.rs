@@ -46,7 +46,6 @@ pub fn cluster(
         options: programs::options(definition)?,
         home: Some(home.to_owned()).filter(|home| !home.as_os_str().is_empty()),
         is_simulated: spec.on.is_sim(),
-        is_steady: spec.operations.is_some(),
         messages: programs::named_messages(&spec.faults),
         rng: Rng::new(assembly.seed).split("cluster"),
     };
@@ -79,14 +78,7 @@ fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
 fn usual_messages(config: &Config, assembly: &Assembly) -> Vec<MessageKind> {
     static KNOWN: Mutex<BTreeMap<String, Vec<MessageKind>>> = Mutex::new(BTreeMap::new());
     let names = config.options.names(3).unwrap_or_else(|_| config.names.clone());
-    let config = Config {
-        names,
-        home: None,
-        is_steady: false,
-        messages: Vec::new(),
-        rng: Rng::new(0),
-        ..config.clone()
-    };
+    let config = Config { names, home: None, messages: Vec::new(), rng: Rng::new(0), ..config.clone() };
     let trial = || {
         let settings = Settings {
             rate: None,

@@ -262,6 +262,22 @@ fn faults_can_aim_at_one_type_of_message() {
     );
 }
 
+/// Otherwise `shrink` could not repeat a rare anomaly.
+#[test]
+#[ignore = "real: needs ptrace"]
+fn a_run_with_given_operations_meets_the_delays_of_its_seed() {
+    let project = Project::raft();
+    std::fs::write(project.path("none.json"), r#"{"main": [], "final": []}"#).unwrap();
+    let [generated, given] = ["--rate 1", "--operations none.json"].map(|calls| {
+        let latency = "--set latency=20 --set latency_dist=exponential";
+        let line = format!("test ./node --nodes 3 --time-limit 3s --nemesis none --seed 1 {latency} {calls}");
+        project.command(&line).output().unwrap();
+        let journal = project.latest("messages.jsonl");
+        journal.lines().find(|line| line.contains(r#""type":"vote""#)).unwrap().to_owned()
+    });
+    assert_eq!(generated, given);
+}
+
 #[test]
 #[ignore = "real: needs Chromium and ptrace"]
 fn the_page_has_the_body_of_each_arrow() {

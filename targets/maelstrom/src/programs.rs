@@ -35,8 +35,6 @@ pub struct Config {
     pub home: Option<PathBuf>,
     /// Whether time is virtual.
     pub is_simulated: bool,
-    /// Whether each random delay depends only on its link and the time, so that a run stays similar without some operations.
-    pub is_steady: bool,
     /// The kinds of messages that faults may name.
     pub messages: Vec<MessageKind>,
     /// The source of all randomness.
@@ -84,7 +82,7 @@ impl Programs {
             processes: Box::new(RealProcesses::new()),
             nodes: config.names.iter().map(|_| Node::default()).collect(),
             events: EventQueue::new(),
-            routes: Routes::new(config.names.len() as u16, &config.rng, config.is_steady),
+            routes: Routes::new(config.names.len() as u16, &config.rng),
             clients: Clients::default(),
             services: Services::default(),
             journal: Journal::new(config.home.clone()),

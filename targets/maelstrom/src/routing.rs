@@ -21,6 +21,8 @@ pub struct Routes {
     pub network: Network<Message>,
     /// The time that each link takes, by sender and receiver; services are node 0.
     hops: Vec<Vec<Duration>>,
+    /// When each of these links was last used. No two messages leave in the same nanosecond, so each has a delay of its own.
+    last_sent: Vec<Vec<Time>>,
     rng: Rng,
     /// The number and size of the messages that nodes and services have sent to each other.
     pub sent: u64,
@@ -35,7 +37,7 @@ pub struct Routes {
 }
 
 impl Routes {
-    pub fn new(nodes: u16, rng: &Rng, is_steady: bool) -> Routes {
+    pub fn new(nodes: u16, rng: &Rng) -> Routes {
         let (none, loss) = (Duration::ZERO, 0);
         let perfect = Environment {
             delay_min: none,
@@ -46,7 +48,8 @@ impl Routes {
             drift: 0,
         };
         let mut network = Network::new(nodes.into(), perfect, rng.split("network"));
-        network.delay_seed = if is_steady { DelaySeed::from_rng(rng) } else { DelaySeed::default() };
+        // Shrinking repeats the operations and faults of a run, and must meet the same delays and losses.
+        network.delay_seed = DelaySeed::from_rng(rng);
         let row = |from: u16| {
             let mut rng = rng.split(&format!("links of {from}"));
             (0..=nodes).map(|_| rng.span(HOP[0], HOP[1])).collect()
@@ -54,6 +57,7 @@ impl Routes {
         Routes {
             network,
             hops: (0..=nodes).map(row).collect(),
+            last_sent: vec![vec![Time::ZERO; usize::from(nodes) + 1]; usize::from(nodes) + 1],
             rng: rng.split("latencies"),
             sent: 0,
             bytes_sent: 0,
@@ -74,15 +78,19 @@ impl Routes {
 impl Programs {
     /// Sends a message. Only those between two nodes meet faults, and those of clients have no latency.
     pub(crate) fn send(&mut self, message: Message) {
-        let (now, routes) = (self.now(), &mut self.routes);
+        let (mut now, routes) = (self.now(), &mut self.routes);
         let ends = [message.from, message.to];
         let [from, to] = ends.map(|end| if let Address::Node(node) = end { node } else { NodeId(0) });
         let mut delay = routes.hops[usize::from(from.0)][usize::from(to.0)];
         if !ends.iter().any(|end| matches!(end, Address::Client(_))) {
             (routes.sent, routes.bytes_sent) =
                 (routes.sent + 1, routes.bytes_sent + message.body.len() as u64);
+            let last = &mut routes.last_sent[usize::from(from.0)][usize::from(to.0)];
+            now = now.max(Time(last.0 + 1));
+            *last = now;
             routes.network.delay_seed.reseed(&mut routes.rng, from.0, to.0, now);
-            delay += self.config.options.delay(&mut routes.rng);
+            // The network draws its losses from the same seed.
+            delay += self.config.options.delay(&mut routes.rng.split("latency"));
         }
         let is_between_nodes = from.0 != 0 && to.0 != 0;
         let arrivals = match is_between_nodes && from != to {
