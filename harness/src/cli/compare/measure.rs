@@ -4,8 +4,10 @@ use crate::check::fault_results::FaultAttempt;
 use crate::check::statistics::{longest_outage, main_phase};
 use crate::run::RunResult;
 use history::{History, Op, Outcome, Time};
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// A measured property of a run, by which `tribunal compare` compares systems. Only operations that began before the end of the
@@ -155,11 +157,17 @@ pub fn count_failures(history: &History) -> BTreeMap<String, usize> {
     let mut reasons = BTreeMap::new();
     let reason = |op: Op<'_>| match op.outcome {
         Outcome::Ok(_) => None,
-        // Numbers, such as those of nodes and values, would make every reason different.
-        other => Some(other.to_string().chars().filter(|c| !c.is_ascii_digit()).collect::<String>()),
+        other => Some(without_numbers(&other.to_string())),
     };
     history.ops().filter_map(reason).for_each(|reason| *reasons.entry(reason).or_default() += 1);
     reasons
+}
+
+/// Removes numbers, such as those of nodes and values, which would make every reason different. Codes of errors stay.
+fn without_numbers(reason: &str) -> String {
+    static NUMBER: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new("((?:status|error) [0-9]+)|[0-9]+").expect("the pattern is valid"));
+    NUMBER.replace_all(reason, "$1").into_owned()
 }
 
 #[cfg(test)]
@@ -185,6 +193,12 @@ mod tests {
         }
         push(20, Event::Phase(Phase::Done));
         history
+    }
+
+    #[test]
+    fn failures_differ_by_their_codes_but_not_by_other_numbers() {
+        assert_eq!(without_numbers("fail: status 409: seat 12 is sold"), "fail: status 409: seat  is sold");
+        assert_eq!(without_numbers("fail: error 11: ask n3"), "fail: error 11: ask n");
     }
 
     #[test]
