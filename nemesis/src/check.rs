@@ -11,6 +11,9 @@ const MAX_REPETITIONS: u32 = 10_000;
 /// # Errors
 /// If the step is invalid in a cluster of `nodes` nodes, with the reason.
 pub(crate) fn check(step: &PlanStep, nodes: u16) -> Result<(), String> {
+    if let Some(flap) = step.intent.as_flap() {
+        return check_times("times", flap.times).and_then(|()| check_times("every_ms", flap.every_ms));
+    }
     let in_time = step.when.is_some();
     let nodes_of = |of: &Selector| match of {
         Selector::Subject if !in_time => {

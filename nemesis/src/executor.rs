@@ -129,6 +129,16 @@ impl PlanExecutor {
         step.into_iter().chain(series).min().unwrap_or(Time::NEVER)
     }
 
+    /// Returns the next step, with its time on the recorder's clock.
+    pub fn next_step(&self) -> Option<&PlanStep> {
+        self.steps.front()
+    }
+
+    /// Delays all steps that have not begun. Series go on.
+    pub fn postpone(&mut self, by: Duration) {
+        self.steps.iter_mut().for_each(|step| step.at = step.at + by);
+    }
+
     /// Returns whether a fault waits for an event, so that the cluster has to be observed often.
     pub fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()

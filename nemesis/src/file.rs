@@ -1,6 +1,7 @@
 //! Reads `nemesis.toml`, a nemesis specification in a file.
 
 use crate::check::check_link_fault;
+use crate::flap::{FLAP, USUAL_EVERY_MS};
 use crate::spec::variant_names;
 use crate::{DurationRange, FaultParameters, FaultSpec, FaultVariant, NemesisSpec, NumberRange, Selector};
 use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId, typed};
@@ -101,21 +102,23 @@ impl FaultTable {
             (_, None, _) => return Err("only variants of packets can have `only`".to_owned()),
             _ => return Err("`own` needs `of`, and excludes `kind`, `how` and `only`".to_owned()),
         };
-        let variant = self.variant.map(|name| variant_named(kind, &typed::name(&name))).transpose()?;
+        let mut name = self.variant.map(|name| typed::name(&name));
+        let flaps = name.take_if(|name| kind == FaultKind::Partition && name == FLAP).is_some();
+        let variant = name.map(|name| variant_named(kind, &name)).transpose()?;
         let range = |written: Option<Notation<NumberRange>>| written.map(|Notation(range)| range);
         let numbers = FaultParameters {
             trouble: self.trouble.map(|Notation(trouble)| trouble),
             only: self.only.or(self.own),
             jump_ms: range(self.jump_ms),
             rate_ppm: range(self.rate_ppm),
-            every_ms: range(self.every_ms),
+            every_ms: range(self.every_ms).or(flaps.then_some(USUAL_EVERY_MS)),
             times: range(self.times),
             down_ms: range(self.down_ms),
             up_ms: range(self.up_ms),
             delay_ms: range(self.delay_ms),
             grudge: self.grudge.map(grudge).transpose()?,
         };
-        numbers.check(kind, variant)?;
+        numbers.check(kind, variant, flaps)?;
         let spec = FaultSpec {
             kind,
             variant: variant.or(numbers.grudge.as_ref().map(|_| FaultVariant::Grudge)),
@@ -149,7 +152,7 @@ impl FaultParameters {
     ///
     /// # Errors
     /// If a parameter is set that this kind and variant does not have, or that is out of range.
-    fn check(&self, kind: FaultKind, variant: Option<FaultVariant>) -> Result<(), String> {
+    fn check(&self, kind: FaultKind, variant: Option<FaultVariant>, flaps: bool) -> Result<(), String> {
         let (clock, strobe) = (kind == FaultKind::Clock, variant == Some(FaultVariant::Strobe));
         let restart = matches!(variant, Some(FaultVariant::Restart | FaultVariant::Loop));
         let steady = matches!(variant, Some(FaultVariant::Jump | FaultVariant::Strobe));
@@ -157,8 +160,8 @@ impl FaultParameters {
         for (name, range, fits, low, high) in [
             ("jump_ms", self.jump_ms, clock && variant != Some(FaultVariant::Drift), -limit, limit),
             ("rate_ppm", self.rate_ppm, clock && !steady, 1, limit),
-            ("every_ms", self.every_ms, strobe, 1, 60_000),
-            ("times", self.times, restart || strobe, 1, 10_000),
+            ("every_ms", self.every_ms, strobe || flaps, 1, if flaps { 10_000 } else { 60_000 }),
+            ("times", self.times, restart || strobe || flaps, 1, 10_000),
             ("down_ms", self.down_ms, restart, 0, 60_000),
             ("up_ms", self.up_ms, restart, 0, 60_000),
             ("delay_ms", self.delay_ms, variant == Some(FaultVariant::Slow), 1, 600_000),

@@ -130,7 +130,7 @@ impl Intent {
         match self {
             Intent::Restart { times, down_ms, up_ms, .. } => millis(down_ms.saturating_add(*up_ms), *times),
             Intent::Strobe { every_ms, times, .. } => millis(*every_ms, times.saturating_mul(2)),
-            _ => Duration::ZERO,
+            _ => self.as_flap().map_or(Duration::ZERO, |flap| millis(flap.every_ms, flap.times)),
         }
     }
 
@@ -153,6 +153,7 @@ impl Intent {
             Intent::Pressure { pressure, .. } => Fault::Press { nodes, pressure: *pressure },
             Intent::Damage { damage, .. } => Fault::Damage { nodes, damage: damage.clone() },
             Intent::Members(_) => Fault::Members { join: nodes, leave: Vec::new() },
+            _ if self.as_flap().is_some() => Fault::Cut { shape: crate::FLAP.to_owned(), links: Vec::new() },
             Intent::Fault(fault) => fault.clone(),
             Intent::Repair(kind) => Fault::Repair { kind: *kind },
         }

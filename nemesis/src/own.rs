@@ -3,6 +3,7 @@
 //! The public types cannot get variants. So the fault `compact` is a [`FaultSpec`] of the kind `damage` with its name in `only`,
 //! written `own=compact`, and the trigger `@snapshot` is the event `@received:snapshot`.
 
+use crate::flap::{FLAP, Flap};
 use crate::{FaultSpec, Intent, Selector};
 use history::{Fault, FaultKind, FileCorruption, MessageKind};
 use serde::{Deserialize, Serialize, Serializer};
@@ -78,12 +79,13 @@ impl Intent {
     }
 }
 
-/// An intent as plans have it, if it concerns a fault of the user.
+/// An intent as plans have it, if [`Intent`] has no variant for it.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum OwnIntent {
     Own { name: String, of: Selector },
     RepairOwn(String),
+    Flap(Flap),
 }
 
 /// Serialises any intent as plans have it.
@@ -91,6 +93,9 @@ pub(crate) struct Written<'i>(pub &'i Intent);
 
 impl Serialize for Written<'_> {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        if let Some(flap) = self.0.as_flap() {
+            return OwnIntent::Flap(flap).serialize(output);
+        }
         let Some(name) = self.0.own_name().map(str::to_owned) else { return self.0.serialize(output) };
         match self.0 {
             Intent::Damage { of, .. } => OwnIntent::Own { name, of: of.clone() },
@@ -105,13 +110,14 @@ impl Serialize for Written<'_> {
 
 /// Reads any intent of a plan, whose names have `_` in place of hyphens.
 pub(crate) fn read_intent(value: Value) -> Result<Intent, serde_json::Error> {
-    if value.get("own").or(value.get("repair_own")).is_none() {
+    if value.get("own").or(value.get("repair_own")).or(value.get(FLAP)).is_none() {
         return Intent::deserialize(value);
     }
     Ok(match OwnIntent::deserialize(value)? {
         OwnIntent::Own { name, of } => {
             Intent::Damage { of, damage: FileCorruption::own(&name.replace('_', "-")) }
         }
+        OwnIntent::Flap(flap) => flap.into(),
         OwnIntent::RepairOwn(name) => Intent::Fault(Fault::own_repair(&name.replace('_', "-"))),
     })
 }

@@ -28,6 +28,9 @@ pub type Series = Vec<(Duration, Fault)>;
 /// # Errors
 /// If no nodes can be chosen, with the reason (no leader, too few nodes). The fault is then recorded as skipped.
 pub fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
+    if let Some(flap) = intent.as_flap() {
+        return flap.series(context.nodes, rng);
+    }
     let mut select = |of: &Selector| of.resolve(context, rng);
     let fault = match intent {
         Intent::Partition(shape) => {

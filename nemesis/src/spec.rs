@@ -1,6 +1,7 @@
 //! The faults to inject, as requested by the user.
 
 use crate::check::check_node;
+use crate::flap::{FLAP, USUAL_EVERY_MS};
 use crate::{DurationRange, FaultVariant, Selector, own};
 use cluster::Abilities;
 use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId};
@@ -60,9 +61,10 @@ pub struct FaultParameters {
     pub jump_ms: Option<NumberRange>,
     /// For clocks: their rate, in parts per million; 1,000,000 is correct.
     pub rate_ppm: Option<NumberRange>,
-    /// For strobed clocks: how long they stay ahead, and then back, in milliseconds.
+    /// For strobed clocks: how long they stay ahead, and then back, in milliseconds. For partitions: the time after which some
+    /// links change, which makes them flap.
     pub every_ms: Option<NumberRange>,
-    /// For crash loops and strobed clocks: the number of repetitions.
+    /// For crash loops, strobed clocks and flapping links: the number of repetitions.
     pub times: Option<NumberRange>,
     /// For restarts: how long nodes are down, in milliseconds.
     pub down_ms: Option<NumberRange>,
@@ -118,7 +120,8 @@ impl FaultSpec {
     ///
     /// An item is a kind, then optionally `:` and a variant or selector, then optionally `@` and an event to wait
     /// for: `kill`, `partition:ring`, `pause:primaries`, `partition:mute:n1+n2`, `kill:loop@new-leader`. A variant of
-    /// `packets` can be limited to one kind of messages: `packets:loss=append`. `partition:n1/n2+n3` cuts only the links between two sides. Repeated items count once. A named kind that
+    /// `packets` can be limited to one kind of messages: `packets:loss=append`. `partition:flap=200ms` and `clock:drift=5` have
+    /// their number there. `partition:n1/n2+n3` cuts only the links between two sides. Repeated items count once. A named kind that
     /// the cluster does not support is kept; the caller decides whether to go on without it.
     ///
     /// # Errors
@@ -198,6 +201,18 @@ impl FaultSpec {
             self.parameters.only = Some(kind.parse()?);
             return self.apply(variant);
         }
+        let (name, value) = word.split_once('=').map_or((word, None), |(name, value)| (name, Some(value)));
+        match (self.kind, name, value) {
+            (FaultKind::Partition, FLAP, _) => {
+                self.parameters.every_ms = Some(value.map_or(Ok(USUAL_EVERY_MS), milliseconds)?);
+                return Ok(());
+            }
+            (FaultKind::Clock, "drift", Some(rate)) => {
+                self.parameters.rate_ppm = Some(parts_per_million(rate)?);
+                return self.apply(name);
+            }
+            _ => {}
+        }
         if let Some(sides) = word.split_once('/').filter(|_| self.kind == FaultKind::Partition) {
             self.parameters.grudge = Some(grudge_between(sides)?);
             return self.apply("grudge");
@@ -247,6 +262,9 @@ impl FaultSpec {
         {
             return Err(format!("the variant {variant} takes no selector of nodes: remove \"{of}\""));
         }
+        if self.flaps() && (variant.is_some() || of.is_some()) {
+            return Err(format!("{FLAP} concerns all links, and excludes other variants and selectors"));
+        }
         if *of == Some(Selector::Subject) && when.is_none() {
             return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
         }
@@ -265,6 +283,27 @@ impl FaultSpec {
         }
         Ok(())
     }
+}
+
+/// Reads the time between two changes of flapping links, such as `200ms`.
+fn milliseconds(text: &str) -> Result<NumberRange, String> {
+    match crate::duration(text)?.as_millis() {
+        ms @ 1..=10_000 => Ok(NumberRange { low: ms as i64, high: ms as i64 }),
+        _ => Err(format!("links flap every 1ms to 10s, not {text}")),
+    }
+}
+
+/// Reads the rate of a clock, such as `0.2`.
+fn parts_per_million(text: &str) -> Result<NumberRange, String> {
+    let ppm = text
+        .parse::<f64>()
+        .ok()
+        .filter(|rate| (0.01..=100.0).contains(rate))
+        .map(|rate| (rate * 1e6).round() as i64);
+    let ppm = ppm.filter(|ppm| *ppm != 1_000_000).map(|ppm| NumberRange { low: ppm, high: ppm });
+    ppm.ok_or_else(|| {
+        format!("{text:?} is no rate of a wrong clock: use 0.01 to 100 but not 1, such as 0.2 or 5")
+    })
 }
 
 /// Returns the grudge that cuts the links between two lists of nodes such as `n1+n2`.
@@ -288,7 +327,8 @@ fn sides(grudge: &BTreeMap<NodeId, Vec<NodeId>>) -> Option<String> {
 
 /// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no variants.
 pub(crate) fn variant_names(kind: FaultKind) -> Option<String> {
-    let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).collect();
+    let flap = (kind == FaultKind::Partition).then_some(FLAP);
+    let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).chain(flap).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 
@@ -309,6 +349,13 @@ impl fmt::Display for FaultSpec {
             Some(sides) => write!(f, ":{sides}")?,
             None => self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?,
         }
+        let fixed = |range: Option<NumberRange>| range.filter(|it| it.low == it.high).map(|it| it.low);
+        if self.flaps() {
+            write!(f, ":{FLAP}")?;
+            fixed(self.parameters.every_ms).iter().try_for_each(|ms| write!(f, "={ms}ms"))?;
+        }
+        let rate = fixed(self.parameters.rate_ppm).filter(|_| self.variant == Some(FaultVariant::Drift));
+        rate.iter().try_for_each(|ppm| write!(f, "={}", *ppm as f64 / 1e6))?;
         self.parameters.only.iter().filter(|_| own.is_none()).try_for_each(|only| write!(f, "={only}"))?;
         self.of.iter().try_for_each(|of| write!(f, ":{of}"))?;
         self.when.iter().try_for_each(|when| write!(f, "@{when}"))

@@ -1,10 +1,14 @@
 //! Draws the parameters that a fault specification leaves open.
 
+use crate::flap::Flap;
 use crate::{FaultParameters, FaultSpec, FaultVariant, Intent, NumberRange, Selector, Shape, Turnover};
 use history::{
     AwaitedEvent, DiskFault, FaultKind, FileCorruption, LinkFault, MessageKind, Pressure, Rng, Unsynced,
 };
 use std::time::Duration;
+
+/// The smallest number of partitions in a series of flapping links.
+const MIN_FLAPS: i64 = 6;
 
 /// Draws an intent that matches `spec`, for a fault of the duration `lasting`. If `sure` is set, open parameters are
 /// chosen so that the fault takes effect in any cluster of at least two nodes, whatever other faults are active: it
@@ -16,6 +20,11 @@ pub(crate) fn draw(spec: &FaultSpec, sure: bool, lasting: Duration, rng: &mut Rn
     let (open, once) = (chosen.is_none(), sure || spec.when.is_some());
     let selector = chosen.unwrap_or_else(|| if sure { Selector::One } else { draw_selector(rng) });
     match spec.kind {
+        FaultKind::Partition if spec.flaps() => {
+            let every_ms = count(spec.parameters.every_ms, 0, 0, rng);
+            let fitting = rounds(lasting, every_ms, 10_000).max(MIN_FLAPS);
+            Flap { every_ms, times: count(spec.parameters.times, fitting, fitting, rng) }.into()
+        }
         FaultKind::Partition => Intent::Partition(draw_shape(spec, selector, sure && open, open, rng)),
         FaultKind::Kill => draw_kill(spec, selector, once, lasting, rng),
         FaultKind::Crash => power_cut(spec.variant, selector),

@@ -3,4 +3,6 @@
 pub(crate) mod draw;
 pub(crate) mod leaderless;
 pub(crate) mod planner;
+pub(crate) mod races;
+pub(crate) mod style;
 pub(crate) mod swarm;

@@ -1,7 +1,9 @@
 //! Draws a plan at random from a specification.
 
 use super::draw::{draw, trigger};
-use crate::{DurationRange, FaultSpec, FaultVariant, NemesisSpec, Plan, PlanStep, Selector};
+use crate::{
+    DurationRange, FaultSpec, FaultVariant, Intent, NemesisSpec, Plan, PlanStep, PlanStyle, Selector,
+};
 use history::{AwaitedEvent, FaultKind, Rng, Time};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +24,7 @@ use std::time::Duration;
 ///
 /// A step that waits for an event is followed by a step that is likely to trigger that event.
 pub fn plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Plan {
-    draw_plan(specs, time_limit, rng, usize::MAX)
+    draw_plan(specs, &PlanStyle::default(), time_limit, rng, usize::MAX)
 }
 
 /// The largest number of steps in a plan that [`limited_plan`] draws.
@@ -33,8 +35,32 @@ pub const MAX_STEPS: usize = 200_000;
 /// # Errors
 /// If it would have more than [`MAX_STEPS`] steps.
 pub fn limited_plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Result<Plan, String> {
+    styled_plan(specs, &PlanStyle::default(), time_limit, rng)
+}
+
+/// Draws a plan like [`limited_plan`], in a style.
+///
+/// # Errors
+/// If it would have more than [`MAX_STEPS`] steps.
+pub fn styled_plan(
+    specs: &NemesisSpec,
+    style: &PlanStyle,
+    time_limit: Duration,
+    rng: Rng,
+) -> Result<Plan, String> {
+    let mut last_rng = rng.split("last faults");
+    // The cluster recovers during the first half of this time, and has the last faults during the second.
+    let reserved = if style.last.is_empty() { Duration::ZERO } else { time_limit / 6 };
+    let end = Time::ZERO + (time_limit - reserved);
     // The last steps may be dropped because they are due after the end.
-    let plan = draw_plan(specs, time_limit, rng, MAX_STEPS + 2 * FaultKind::ALL.len());
+    let mut plan = draw_plan(specs, style, time_limit - reserved, rng, MAX_STEPS + 2 * FaultKind::ALL.len());
+    if !style.last.is_empty() {
+        let mut repairs: Vec<Intent> = specs.fault_specs.iter().map(FaultSpec::repair).collect();
+        repairs.dedup();
+        plan.0.extend(repairs.into_iter().map(|repair| PlanStep::at(end, repair)));
+        let last = style.last.iter().map(|spec| draw(spec, true, reserved / 2, &mut last_rng));
+        plan.0.extend(last.map(|intent| PlanStep::at(end + reserved / 2, intent)));
+    }
     match plan.0.len() {
         ..=MAX_STEPS => Ok(plan),
         _ => Err(format!("the plan would have more than {MAX_STEPS} faults and repairs")),
@@ -42,7 +68,7 @@ pub fn limited_plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng) -> Resu
 }
 
 /// Draws a plan, but no further fault once it has more than `most` steps.
-fn draw_plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng, most: usize) -> Plan {
+fn draw_plan(specs: &NemesisSpec, style: &PlanStyle, time_limit: Duration, rng: Rng, most: usize) -> Plan {
     let stop = specs.stop.unwrap_or(time_limit).min(time_limit);
     // There is at most one and a half intervals from one fault to the next, whether the planner waits for the next
     // fault or for the end of the last one; and less than one before the first and after the last.
@@ -53,7 +79,8 @@ fn draw_plan(specs: &NemesisSpec, time_limit: Duration, rng: Rng, most: usize) -
     let last_start = Time::ZERO + stop.saturating_sub(quiet_end);
 
     let (bag, until) = (Vec::new(), BTreeMap::new());
-    let mut planner = Planner { specs, interval, rng, bag, rounds: 0, until, is_joined: false };
+    let mut planner =
+        Planner { specs, style, interval, rng, bag, rounds: 0, until, is_joined: false, streak: None };
     let mut steps = Vec::new();
     let mut now = Time::ZERO + specs.start + planner.first_delay();
     while let Some((start, spec)) = planner.next(now)
@@ -73,9 +100,12 @@ const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 /// How many of the faults are followed by another at once, if faults may coincide.
 const JOINED: f64 = 0.4;
 
+/// The largest number of times that a fault is repeated in a streak.
+const LONGEST_STREAK: u64 = 5;
+
 /// Aims a fault at the leader, if its nodes are open.
 fn aimed_at_leaders(spec: &FaultSpec) -> FaultSpec {
-    let open = spec.of.is_none() && spec.when.is_none() && spec.kind != FaultKind::Members;
+    let open = spec.of.is_none() && spec.when.is_none() && spec.kind != FaultKind::Members && !spec.flaps();
     let takes_nodes = spec.variant.is_none_or(FaultVariant::takes_selector);
     let of = if open && takes_nodes { Some(Selector::Primaries) } else { spec.of.clone() };
     FaultSpec { of, ..spec.clone() }
@@ -103,6 +133,7 @@ impl Origin {
 
 struct Planner<'w> {
     specs: &'w NemesisSpec,
+    style: &'w PlanStyle,
     interval: Duration,
     rng: Rng,
     /// The faults to inject before any is repeated, in random order.
@@ -113,6 +144,8 @@ struct Planner<'w> {
     until: BTreeMap<(FaultKind, Origin), Time>,
     /// Whether the next fault begins together with the last one.
     is_joined: bool,
+    /// The intent that is repeated, and how many more times.
+    streak: Option<(Intent, u64)>,
 }
 
 impl<'w> Planner<'w> {
@@ -139,28 +172,34 @@ impl<'w> Planner<'w> {
                 let own = Origin::of(spec);
                 let is_cause = *kind != spec.kind
                     && (own.min(*origin), own.max(*origin)) == (Origin::Own, Origin::Triggered);
-                kind.conflicts_with(spec.kind) && !is_cause
+                (kind.conflicts_with(spec.kind) || self.style.paced && !self.is_joined) && !is_cause
             });
             active.map(|(_, until)| Time(until.0 + 1)).max().map_or(now, |free| now.max(free))
         };
-        let index = (0..self.bag.len()).min_by_key(|index| free_at(self.bag[*index]))?;
+        // The fault of a streak is the last one in the bag.
+        let first = if self.streak.is_some() { self.bag.len() - 1 } else { 0 };
+        let index = (first..self.bag.len()).min_by_key(|index| free_at(self.bag[*index]))?;
         let start = free_at(self.bag[index]);
         Some((start, self.bag.remove(index)))
     }
 
     /// Adds a fault and its repair; returns how long to wait until the next fault.
-    fn add(&mut self, spec: &FaultSpec, start: Time, steps: &mut Vec<PlanStep>) -> Duration {
-        let first = self.rounds == 1;
+    fn add(&mut self, spec: &'w FaultSpec, start: Time, steps: &mut Vec<PlanStep>) -> Duration {
+        let (first, requested) = (self.rounds == 1, spec);
         let is_second = std::mem::take(&mut self.is_joined);
         self.is_joined = self.specs.together && !first && !is_second && self.rng.coin(JOINED);
         let aimed = aimed_at_leaders(spec);
         let spec = if self.is_joined || is_second { &aimed } else { spec };
         // The first fault of each specification lasts long enough to be observed, and so do series and faults that
         // wait for an event.
-        let slow = first || spec.when.is_some() || spec.variant.is_some_and(|variant| variant.is_series());
+        let slow = first
+            || spec.when.is_some()
+            || spec.flaps()
+            || spec.variant.is_some_and(|variant| variant.is_series());
         let quick = !slow && self.rng.below(3) == 0;
         let lasting = self.draw_duration(quick, spec.lasting.or(self.specs.lasting));
         let intent = draw(spec, first, lasting, &mut self.rng);
+        let intent = if self.style.streaks && !first { self.in_streak(requested, intent) } else { intent };
         let lasting = lasting.max(intent.span());
         let end = start + lasting;
         self.until.insert((spec.kind, Origin::of(spec)), end);
@@ -175,6 +214,16 @@ impl<'w> Planner<'w> {
         } else {
             self.draw_duration(quick, self.specs.between)
         }
+    }
+
+    /// Returns the intent of the current streak, or begins one with `drawn`. Puts its fault back into the bag if more are to follow.
+    fn in_streak(&mut self, spec: &'w FaultSpec, drawn: Intent) -> Intent {
+        let (intent, more) = self.streak.take().unwrap_or_else(|| (drawn, self.rng.below(LONGEST_STREAK)));
+        if more > 0 && !self.is_joined {
+            self.bag.push(spec);
+            self.streak = Some((intent.clone(), more - 1));
+        }
+        intent
     }
 
     /// Draws a duration from the given span; or else half an interval to one and a half, or, if `quick`, a twentieth
@@ -193,7 +242,6 @@ impl<'w> Planner<'w> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Intent;
     use std::collections::BTreeSet;
 
     const SECOND: Duration = Duration::from_secs(1);

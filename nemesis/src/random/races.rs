@@ -1,0 +1,79 @@
+//! The part of `--swarm` that provokes races between faults and the system's timeouts.
+//!
+//! Most bugs of replication need several leaders in a row, each of which fails before it has repaired the logs of the others.
+
+use crate::{FaultParameters, FaultSpec, FaultVariant, NemesisSpec, NumberRange, PlanStyle, Selector};
+use history::{AwaitedEvent, FaultKind, MessageKind, Rng};
+use std::time::Duration;
+
+/// Faults that follow each other faster than this make a storm: they are there to depose leaders.
+const STORM: Duration = Duration::from_millis(250);
+
+/// The rates of clocks that are far too slow or too fast, in parts per million.
+const WILD_RATES: [i64; 2] = [200_000, 5_000_000];
+
+/// The faults with which a run may end, so that the final reads reach recovered state, or that of another node.
+const ENDINGS: [(FaultKind, Selector); 3] = [
+    (FaultKind::Kill, Selector::All),
+    (FaultKind::Crash, Selector::All),
+    (FaultKind::Pause, Selector::Primaries),
+];
+
+/// Draws the faults for a run with `--swarm` like [`swarm`](crate::swarm), and then makes some runs harsher: new leaders are isolated,
+/// links flap, clocks run far too fast or slow, faults come in streaks, or all nodes restart at the end. Only kinds that `requested`
+/// has without limits are added. `is_real` is whether the nodes are real processes, which take seconds to recover.
+pub fn swarm_races(
+    requested: &NemesisSpec,
+    style: PlanStyle,
+    messages: &[MessageKind],
+    is_real: bool,
+    rng: &Rng,
+) -> (NemesisSpec, PlanStyle) {
+    let mut specs = crate::swarm(requested.clone(), messages, rng);
+    let (faults, mut rng) = (&mut specs.fault_specs, rng.split("swarm races"));
+    let is_open = |kind| requested.fault_specs.contains(&FaultSpec::from(kind));
+    let has = |faults: &[FaultSpec], kind| faults.iter().any(|spec| spec.kind == kind);
+    let is_storm = specs.interval < STORM && is_open(FaultKind::Partition);
+    if is_storm {
+        // With all of them, there would hardly ever be a leader.
+        faults.retain(|spec| matches!(spec.kind, FaultKind::Members | FaultKind::Damage) || rng.coin(0.6));
+        add(faults, FaultSpec { when: Some(AwaitedEvent::NewLeader), ..FaultKind::Partition.into() });
+    }
+    if rng.coin(0.3) && is_open(FaultKind::Partition) {
+        let shortest = if is_real { 500 } else { specs.interval.as_millis().clamp(10, 150) as i64 };
+        let parameters =
+            FaultParameters { every_ms: fixed(shortest << rng.below(2)), ..FaultParameters::default() };
+        add(faults, FaultSpec { parameters, ..FaultKind::Partition.into() });
+    }
+    if rng.coin(0.5) && is_open(FaultKind::Clock) && has(faults, FaultKind::Clock) {
+        faults.retain(|spec| spec.kind != FaultKind::Clock);
+        for rate in WILD_RATES {
+            let parameters = FaultParameters { rate_ppm: fixed(rate), ..FaultParameters::default() };
+            add(
+                faults,
+                FaultSpec { variant: Some(FaultVariant::Drift), parameters, ..FaultKind::Clock.into() },
+            );
+        }
+    }
+    faults.sort_by_key(|spec| spec.kind);
+    let mut style = PlanStyle { together: specs.together, ..style };
+    style.streaks |= rng.coin(0.3);
+    style.paced |= rng.coin(if is_real { 0.7 } else { 0.3 }) && !is_storm;
+    let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && is_open(*kind));
+    // Paced faults are postponed beyond the end, and a node with damaged data would not start again.
+    if style.last.is_empty() && !style.paced && !has(faults, FaultKind::Damage) {
+        style.last.extend(ending.map(|(kind, of)| FaultSpec { of: Some(of), ..kind.into() }));
+    }
+    (specs, style)
+}
+
+/// Adds a fault. As in the list that repeats the run, equal ones count once.
+fn add(faults: &mut Vec<FaultSpec>, fault: FaultSpec) {
+    if !faults.contains(&fault) {
+        faults.push(fault);
+    }
+}
+
+fn fixed(number: i64) -> Option<NumberRange> {
+    Some(NumberRange { low: number, high: number })
+}

@@ -1,0 +1,48 @@
+//! The words in a list of faults that say how faults follow each other.
+
+use crate::FaultSpec;
+
+/// How the faults of a plan follow each other. By default they come in a random order, at times that do not depend on the system.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PlanStyle {
+    /// Whether some faults of different kinds begin at the same instant: [`NemesisSpec::together`](crate::NemesisSpec::together).
+    pub together: bool,
+    /// Whether a fault is repeated a few times before another follows.
+    pub streaks: bool,
+    /// Whether faults do not overlap, and the run waits for the system to recover from each.
+    pub paced: bool,
+    /// The faults that are injected once, shortly before the end of the main phase, after all others are repaired.
+    pub last: Vec<FaultSpec>,
+}
+
+/// What follows a fault of [`PlanStyle::last`].
+const AT_END: &str = "@end";
+
+impl PlanStyle {
+    /// Splits a list for `--nemesis` into its style without [`PlanStyle::last`], the list of other faults, and that of the last ones.
+    pub fn split(list: &str) -> (PlanStyle, String, String) {
+        let (mut style, mut others, mut last) = (PlanStyle::default(), Vec::new(), Vec::new());
+        for item in list.split(',').map(str::trim) {
+            match (style.words().into_iter().find(|(word, _)| *word == item), item.strip_suffix(AT_END)) {
+                (Some((_, is_set)), _) => *is_set = true,
+                (None, Some(fault)) => last.push(fault),
+                (None, None) => others.push(item),
+            }
+        }
+        (style, others.join(","), last.join(","))
+    }
+
+    /// Returns the items of a list for `--nemesis` that request this style.
+    pub fn items(&self) -> Vec<String> {
+        let mut items: Vec<String> = self.last.iter().map(|fault| format!("{fault}{AT_END}")).collect();
+        items.extend(
+            self.clone().words().iter().filter(|(_, is_set)| **is_set).map(|(word, _)| (*word).to_owned()),
+        );
+        items
+    }
+
+    fn words(&mut self) -> [(&'static str, &mut bool); 3] {
+        [("together", &mut self.together), ("streaks", &mut self.streaks), ("paced", &mut self.paced)]
+    }
+}
