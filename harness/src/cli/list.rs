@@ -47,11 +47,18 @@ fn rows(topic: Topic) -> Vec<(String, String)> {
                 "…@received:KIND".to_owned(),
                 "as soon as a node receives such a message, in the simulator".to_owned(),
             );
+            let styles = [
+                ("…@end", "once, shortly before the final reads"),
+                ("together", "some faults begin at the same instant and hit the leader"),
+                ("streaks", "a fault is repeated a few times before another follows"),
+                ("paced", "faults do not overlap, and wait until the system has recovered"),
+            ];
             FaultKind::ALL
                 .into_iter()
                 .flat_map(kind_rows)
                 .chain(AwaitedEvent::ALL.map(moment))
                 .chain([message])
+                .chain(styles.map(|(name, about)| (name.to_owned(), about.to_owned())))
                 .collect()
         }
         Topic::Targets => {
@@ -76,7 +83,12 @@ fn rows(topic: Topic) -> Vec<(String, String)> {
 fn kind_rows(kind: FaultKind) -> impl Iterator<Item = (String, String)> {
     let ways =
         FaultVariant::of(kind).map(move |(_, name, about)| (format!("{kind}:{name}"), about.to_owned()));
-    [(kind.name().to_owned(), kind.about().to_owned())].into_iter().chain(ways)
+    let flap =
+        (format!("{kind}:{}", nemesis::FLAP), "each directed link goes down and up by itself".to_owned());
+    [(kind.name().to_owned(), kind.about().to_owned())]
+        .into_iter()
+        .chain(ways)
+        .chain((kind == FaultKind::Partition).then_some(flap))
 }
 
 fn protocol(entry: &protocols::catalog::ProtocolInfo) -> (String, String) {

@@ -24,7 +24,7 @@ mod test;
 mod up;
 
 use crate::run::{program, warden};
-use args::mapping::Parsed;
+use args::mapping::{MoreTestArgs, Parsed};
 use args::{Command, WardenArgs, mapping, typed};
 use exit::Exit;
 use live::warden::WatchedRun;
@@ -50,12 +50,15 @@ pub fn main() -> ExitCode {
     }
     let (args, mapping) = match parsed {
         Parsed::Known(args, mapping) => (*args, mapping),
-        Parsed::Up(options) => return up::up(*options, mapping::suite_of(&matches)).into(),
+        Parsed::Up(options) => return up::up(*options, MoreTestArgs::of(&matches)).into(),
         Parsed::Maelstrom(options) => return maelstrom::test(&options).into(),
+        Parsed::Sweep(options, more) => {
+            return sweep::sweep(&options, &more, args::is_trusted(&matches)).into();
+        }
         Parsed::Fault(options) => return up::fault(&options).into(),
     };
     match args.command {
-        Command::Test(options) => test::test(*options, mapping::suite_of(&matches)).into(),
+        Command::Test(options) => test::test(*options, MoreTestArgs::of(&matches)).into(),
         Command::Record(options) => test::record(options.spec()).into(),
         Command::Machine => vm::run_guest(),
         Command::Check(options) => check::check(&options, &mapping, args::is_trusted(&matches)).into(),
@@ -68,7 +71,7 @@ pub fn main() -> ExitCode {
         Command::Show(options) => definitions::show(&options).into(),
         Command::Doctor(options) => warden::watching(|| doctor::doctor(&options)).into(),
         Command::Runs(options) => runs::runs(&options).into(),
-        Command::Sweep(options) => sweep::sweep(&options, args::is_trusted(&matches)).into(),
+        Command::Sweep(_) => unreachable!("it is parsed with its other options"),
         Command::Merge(options) => sweep::merge(&options).into(),
         Command::Compare(options) => compare::compare(&options).into(),
         Command::Serve(options) => serve::serve(&options).into(),
@@ -107,5 +110,6 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
 #[cfg(test)]
 pub fn spec_of_words(words: &[&str]) -> crate::TestSpec {
     program::use_own();
-    args::TestArgs::parse(["test"].iter().chain(words)).unwrap().outline()
+    let (args, more) = args::TestArgs::parse(["test"].iter().chain(words)).unwrap();
+    more.added_to(args.outline())
 }

@@ -1,5 +1,6 @@
 //! `tribunal test`: runs one test and prints its result.
 
+use super::args::mapping::MoreTestArgs;
 use super::args::{TestArgs, target_options};
 use super::exit::Exit;
 use super::terminal::progress::Progress;
@@ -12,8 +13,8 @@ use checkers::Verdict;
 use cluster::HarnessError;
 use serde_json::json;
 
-/// Runs `tribunal test`, with the `command` after its `--`. Returns the exit code for the verdict, or for the error that prevented one.
-pub fn test(args: TestArgs, command: Vec<String>) -> Exit {
+/// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
+pub fn test(args: TestArgs, more: MoreTestArgs) -> Exit {
     terminal::start_logging();
     let (quiet, system) = (args.quiet, args.system.clone());
     let prepared = spec_of(args).and_then(|(spec, why)| {
@@ -21,7 +22,7 @@ pub fn test(args: TestArgs, command: Vec<String>) -> Exit {
         let explain = |_: &HarnessError| {
             why.iter().for_each(|why| terminal::warn(&format!("--on auto chose local: {why}")))
         };
-        Ok((Test::from(TestSpec { command, ..spec }).prepare().inspect_err(explain)?, why))
+        Ok((Test::from(more.added_to(spec)).prepare().inspect_err(explain)?, why))
     });
     match prepared {
         Err(error) => github::fail(&system, &error, Exit::Usage),
@@ -77,7 +78,7 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
     let error = run.failure.as_ref().or(written.as_ref().err()).map(ToString::to_string);
     terminal::data(|| {
         let (path, analysis) = (run.run_directory.path.display().to_string(), &run.analysis);
-        let mut line = json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis});
+        let mut line = json!({"verdict": analysis.verdict, "reason": run.reason(), "run": path, "reproduce": run.file.reproduce, "error": error, "analysis": analysis, "reach": run.reach});
         let assertions = rules::assertions_held(&run.run_directory.path, run.file.nodes);
         if !assertions.is_empty() {
             line["assertions"] = json!(assertions);

@@ -1,7 +1,7 @@
 //! `tribunal up` and `tribunal fault`: a cluster that gets its faults by hand.
 
 use super::args::TestArgs;
-use super::args::mapping::FaultArgs;
+use super::args::mapping::{FaultArgs, MoreTestArgs};
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
@@ -12,14 +12,15 @@ use crate::spec::{Faults, Input, TestSpec, setup};
 use cluster::HarnessError;
 use serde_json::json;
 use std::path::Path;
+use std::time::Duration;
 use systems::{NodeVariables, SystemSpec};
 
-/// Runs a cluster until Ctrl-C, or until `command` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
+/// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
 /// has failed.
-pub fn up(args: TestArgs, command: Vec<String>) -> Exit {
+pub fn up(args: TestArgs, more: MoreTestArgs) -> Exit {
     terminal::start_logging();
-    let session = Session { command, ..Session::default() };
-    let (mut test, why) = match prepare(args) {
+    let session = Session { command: more.command, ..Session::default() };
+    let (mut test, why) = match prepare(args, more.late_answers) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -39,7 +40,10 @@ pub fn up(args: TestArgs, command: Vec<String>) -> Exit {
     })
 }
 
-fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
+fn prepare(
+    args: TestArgs,
+    late_answers: Option<Duration>,
+) -> Result<(PreparedTest, Option<String>), HarnessError> {
     let (spec, why) = test::spec_of(args)?;
     let refused = |why| Err(HarnessError::new("give faults by hand", why));
     if spec.faults != Faults::Default || spec.swarm {
@@ -53,7 +57,9 @@ fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessErro
     }
     let workload = spec.workload.clone().or_else(|| Some(workloads::own::NONE.to_owned()));
     let faults = Faults::Plan(Input::Value(nemesis::Plan::default()));
-    Ok((Test::from(TestSpec { workload, faults, ..spec }).prepare()?, why))
+    // Also in CI, the cluster stays for as long as the user's command needs it.
+    let fail_fast = spec.fail_fast.or(Some(false));
+    Ok((Test::from(TestSpec { workload, faults, fail_fast, late_answers, ..spec }).prepare()?, why))
 }
 
 /// Prints the addresses. A line of progress would be in the way of the user's command.

@@ -8,12 +8,14 @@ use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
+use crate::check::reach::{self, Reach};
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, PlannedFaults};
+use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::rules::{Check, Rules};
 use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, programs, setup, swarm};
-use crate::store::observations::Observer;
+use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::{Budget, Report, Verdict};
 use cluster::{Cluster, HarnessError};
@@ -85,9 +87,15 @@ pub struct Simulated {
     pub history: History,
     /// Why the harness failed during the run, if it did.
     pub failure: Option<HarnessError>,
+    pub(crate) reach: Reach,
 }
 
 impl Simulated {
+    /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
+    pub fn reason(&self) -> Option<String> {
+        super::result::reason(&self.reports, self.verdict)
+    }
+
     /// Returns whether the verdict is valid and the harness had no error.
     pub(crate) fn has_passed(&self) -> bool {
         self.verdict == Verdict::Valid && self.failure.is_none()
@@ -101,7 +109,7 @@ impl Assembly {
     /// If an option is invalid.
     pub fn new(mut test: Test) -> Result<Assembly, HarnessError> {
         let own = test.protocol.map(|(info, _)| SystemSpec::Protocol(info));
-        let system = own.map_or_else(|| setup::system(&test.spec), Ok)?;
+        let system = own.clone().map_or_else(|| setup::system(&test.spec), Ok)?;
         test.spec.refuse_without_effect()?;
         if let Target::Docker(engine) = &mut test.spec.on {
             engine.list_containers()?;
@@ -111,6 +119,8 @@ impl Assembly {
         let given = results::variant(list, test.spec.seed.map(|seed| seed.to_string()));
         let seed = test.spec.seed.unwrap_or_else(random_seed);
         let (spec, rng) = (swarm::draw(test.spec, &system, seed), Rng::new(seed));
+        // It may have drawn settings of the definition.
+        let system = if spec.swarm && own.is_none() { setup::system(&spec)? } else { system };
         let nodes = faults::number_of_nodes(&spec, &rng);
         setup::check_numbers(&spec, nodes)?;
         let concurrency = setup::concurrency(spec.concurrency(), nodes)?;
@@ -177,6 +187,7 @@ impl Assembly {
         let deployment = Deployment {
             bug: self.bug,
             retry: spec.retry,
+            settings: ProtocolSettings::of(spec, &self.system)?,
             steady: spec.operations.is_some(),
             rng: rng.split("cluster"),
             lossy_disks: faults::needs_lossy_disks(spec),
@@ -281,6 +292,7 @@ impl Assembly {
             run = run.observed_by(observer);
         }
         let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
+        let run = run.patient(spec.late_answers.unwrap_or_default(), faults.paced);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
         extension.zip(directory).map_or(Ok(()), |(extension, directory)| extension.save(directory))?;
         Ok(summary.end_reason)
@@ -317,6 +329,23 @@ impl Assembly {
         Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
     }
 
+    /// Counts what a run of this test has reached.
+    pub fn reach(&self, history: &History, faults: &PlannedFaults, observed: &Observations) -> Reach {
+        let setting = reach::Setting {
+            planned: faults.kinds.iter().map(ToString::to_string).chain(faults.own.clone()).collect(),
+            roles: &self.system.application().roles,
+            leaders: &observed.leaders,
+            nodes: self.nodes,
+            late_after: self
+                .test
+                .spec
+                .late_answers
+                .filter(|it| !it.is_zero())
+                .map(|_| self.test.spec.timeout()),
+        };
+        Reach::of(history, &setting)
+    }
+
     /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems.
     pub fn check_limits(&self, history: &History, cluster: &dyn Cluster) -> Option<Report> {
         let options = programs::options(programs::definition(&self.system)?).ok()?;
@@ -334,11 +363,12 @@ impl Assembly {
         }
         let (mut deployed, mut history) = (self.deploy(Path::new(""))?, History::new());
         self.start(deployed.cluster.as_mut())?;
+        let mut observer = Observer::of_leaders();
         let recording = Recording {
             sink: Box::new(io::sink()),
             history: Some(&mut history),
             directory: None,
-            observer: None,
+            observer: Some(&mut observer),
             on_progress: &mut |_, _| {},
             stop_main: None,
             copied_at: None,
@@ -353,6 +383,7 @@ impl Assembly {
         Ok(Simulated {
             verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
             reports,
+            reach: self.reach(&history, &deployed.faults, &observer.finish(Vec::new())),
             history,
             failure,
         })

@@ -2,6 +2,7 @@
 
 use super::own_client::{Connect, WithOwnClient};
 use super::program;
+use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::{SimOptions, Target, compose};
 use cluster::{Abilities, Cluster, HarnessError, System};
 use history::{CallKind, NodeId, Rng};
@@ -16,7 +17,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::drivers::RunFacts;
-use systems::{DefinedSystem, SystemSpec};
+use systems::{DefinedSystem, ReferenceSystem, SystemSpec};
 
 /// Creates the simulation of one protocol.
 pub type Simulator = fn(&Deployment, SimOptions) -> Box<dyn Cluster>;
@@ -37,6 +38,8 @@ pub struct Deployment {
     pub bug: Option<Bug>,
     /// Whether clients retry unanswered operations.
     pub retry: bool,
+    /// The settings of a protocol.
+    pub settings: ProtocolSettings,
     /// Whether each random delay of a message in the simulator depends only on its nodes and time, not on earlier messages. So
     /// a run stays similar when some of its operations are left out.
     pub steady: bool,
@@ -68,6 +71,7 @@ impl Deployment {
             home,
             bug: None,
             retry: false,
+            settings: ProtocolSettings::default(),
             steady: false,
             rng: Rng::new(0),
             lossy_disks: false,
@@ -183,11 +187,19 @@ impl Deployment {
         create: impl FnOnce(Arc<dyn System>, u16, PathBuf, u64) -> LiveCluster<G>,
     ) -> Result<Box<dyn Cluster>, HarnessError> {
         let is_external = !self.target.containers().is_empty() || self.system.application().compose.is_some();
-        let inner = match &self.system {
+        let inner: Arc<dyn System> = match &self.system {
             SystemSpec::Defined(definition) => Arc::new(
                 DefinedSystem::for_run(Arc::clone(definition), program, &self.run)?.external(is_external),
             ),
-            protocol => systems::adapter(protocol, &program, self.bug.map(Bug::name), (self.retry, false))?,
+            SystemSpec::Protocol(info) => Arc::new(
+                ReferenceSystem::new(
+                    program,
+                    info.name.to_owned(),
+                    self.bug.map(|bug| bug.name().to_owned()),
+                )
+                .retrying(self.retry)
+                .with_timing(self.settings.timing),
+            ),
         };
         let system = match self.client.clone() {
             Some((connect, calls)) => Arc::new(WithOwnClient { inner, connect, calls }),
@@ -212,12 +224,12 @@ const NEEDS_HOSTS: &str =
 
 /// Creates a simulation of the protocol `P`.
 pub fn simulate<P: Protocol>(deployment: &Deployment, options: SimOptions) -> Box<dyn Cluster> {
-    let Deployment { nodes, spares, bug, retry, steady, rng, .. } = deployment;
-    let usual = Compaction::default();
+    let Deployment { nodes, spares, bug, retry, steady, rng, settings, .. } = deployment;
+    let (ProtocolSettings { timing, conditions }, usual) = (*settings, Compaction::default());
     let compaction =
         options.snapshot_every.map_or(usual, |every| Compaction { every, keep: every / 2, ..usual });
-    let cluster =
-        Simulation::<P>::new(*nodes, *spares, Options { bug: *bug, compaction, ..Options::default() }, rng);
+    let cluster = Simulation::<P>::new(*nodes, *spares, Options { bug: *bug, compaction, timing }, rng)
+        .under(conditions);
     let cluster = if *steady { cluster.with_stable_delays(rng) } else { cluster };
     let cluster = if options.black_box { cluster.without_invariants() } else { cluster };
     Box::new(if *retry { cluster.retrying() } else { cluster })

@@ -9,12 +9,14 @@ use crate::check::tally::Tally;
 use crate::run::branch_points::BranchPoints;
 use crate::run::by_hand::ByHand;
 use crate::run::extension::Extension;
+use crate::run::late_calls::LateCalls;
+use crate::run::pace::Pace;
 use crate::store::observations::Observer;
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::jsonl::Writer;
 use history::{
     Call, CallKind, Digest, Event, Fault, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId,
-    Rng, Time,
+    Rng, Time, UnknownReason,
 };
 use nemesis::{ClusterView, NemesisAction, Plan, PlanExecutor};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,6 +102,8 @@ pub struct Run<'r, W: Write> {
     /// The number of test suites that have not ended once in the main phase.
     jobs: Arc<AtomicUsize>,
     by_hand: Option<ByHand>,
+    late: LateCalls,
+    pace: Option<Pace>,
     /// For each kind of call that has completed, whether one has succeeded.
     succeeded: BTreeMap<CallKind, bool>,
     /// The faults that the cluster has skipped since the plan was last followed.
@@ -169,6 +173,8 @@ impl<'r, W: Write> Run<'r, W> {
             repairs: BTreeMap::new(),
             jobs: Arc::default(),
             by_hand: None,
+            late: LateCalls::default(),
+            pace: None,
             installed: BTreeSet::new(),
             violated: false,
             observer: None,
@@ -211,6 +217,11 @@ impl<'r, W: Write> Run<'r, W> {
     /// Makes the main phase go on while `jobs` is not zero, and take the faults of `by_hand`.
     pub(super) fn following(self, jobs: Arc<AtomicUsize>, by_hand: Option<ByHand>) -> Run<'r, W> {
         Run { jobs, by_hand, ..self }
+    }
+
+    /// Keeps calls of the main phase open for `late_answers` after their timeout. If `paced`, faults wait until the system has recovered.
+    pub(super) fn patient(self, late_answers: Duration, paced: bool) -> Run<'r, W> {
+        Run { late: LateCalls::new(late_answers), pace: paced.then(|| Pace::new(self.config.heal)), ..self }
     }
 
     /// Sets how clients choose the node for an operation.
@@ -260,6 +271,7 @@ impl<'r, W: Write> Run<'r, W> {
             self.enter(Phase::Heal)?;
             self.heal()?;
         }
+        self.await_late_answers()?;
         if !self.violated && !self.stopped() {
             self.enter(Phase::Final)?;
             let now = self.cluster.now();
@@ -387,6 +399,9 @@ impl<'r, W: Write> Run<'r, W> {
                 by_hand.next_request(Time::ZERO + now.since(executor.start_time()), self.repairs.values()),
             );
         }
+        if let Some(pace) = self.pace.as_ref().filter(|_| executor.next_due() <= now) {
+            pace.hold(executor, now, self.is_leaderless());
+        }
         self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
         if executor.is_waiting() || executor.next_due() <= now {
             let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
@@ -438,6 +453,10 @@ impl<'r, W: Write> Run<'r, W> {
             self.workers[worker as usize].open = Some(call.kind());
             let node = node.unwrap_or_else(|| self.node_for(worker));
             self.record(Event::Invoke { process, node, call: call.clone() })?;
+            // In the final phase a client waits for a late answer itself.
+            if phase == Phase::Main {
+                self.late.begin(process, self.cluster.now() + self.config.timeout);
+            }
             self.actions.push(Action::Call(process, node, call));
         }
         Ok(GeneratorStep::Wait(Time::NEVER))
@@ -479,7 +498,7 @@ impl<'r, W: Write> Run<'r, W> {
                     requested
                 }
                 Action::Call(process, node, call) if recorded => {
-                    self.cluster.invoke(process, node, call, self.config.timeout)
+                    self.cluster.invoke(process, node, call, self.config.timeout + self.late.patience)
                 }
                 _ => Ok(()),
             };
@@ -495,10 +514,28 @@ impl<'r, W: Write> Run<'r, W> {
         if let Some(observer) = &mut self.observer {
             observer.record(&*self.cluster)?;
         }
+        let until = self.late.next_timeout().map_or(until, |(timeout, _)| until.min(timeout));
         let mut next = self.cluster.next(until.min(now + POLL_INTERVAL))?;
         while let Some(event) = next {
             self.handle_event(event)?;
             next = self.cluster.next(self.cluster.now())?;
+        }
+        while let Some((_, process)) =
+            self.late.next_timeout().filter(|(time, _)| *time <= self.cluster.now())
+        {
+            let outcome = Outcome::Unknown(UnknownReason::Timeout);
+            let kind = self.free_worker(process, &outcome)?;
+            self.late.time_out(process, kind);
+            self.inform_generators(&Event::Complete { process, outcome });
+        }
+        Ok(())
+    }
+
+    /// Waits until the calls that may be answered late have completed, so that the final reads come after them.
+    fn await_late_answers(&mut self) -> Result<(), HarnessError> {
+        let limit = self.cluster.now() + self.config.timeout + self.late.patience + Duration::from_secs(1);
+        while !self.late.is_empty() && self.cluster.now() < limit && self.goes_on(Phase::Heal) {
+            self.receive_events(limit)?;
         }
         Ok(())
     }
@@ -537,18 +574,30 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
+        let late = self.late.complete(process);
+        let kind = late.map_or_else(|| self.free_worker(process, &outcome), Ok)?;
+        *self.succeeded.entry(kind).or_default() |= outcome.is_ok();
+        let event = Event::Complete { process, outcome };
+        if late.is_none() {
+            return self.record(event);
+        }
+        self.cluster.retire(process);
+        self.write(event)
+    }
+
+    /// Lets the worker of `process` make its next call, and returns the kind of the one that had this outcome.
+    fn free_worker(&mut self, process: ProcessId, outcome: &Outcome) -> Result<CallKind, HarnessError> {
         let worker = &mut self.workers[(process.0 % self.config.concurrency) as usize];
         let Some(kind) = worker.open.take_if(|_| worker.process == process) else {
             let why = "it has no open operation; please report this bug";
             return Err(HarnessError::new(format!("record a result of {process}"), why));
         };
-        *self.succeeded.entry(kind).or_default() |= outcome.is_ok();
         if outcome.is_unknown() {
             // The operation may take effect at any later time, so this process id cannot be reused.
             worker.process = ProcessId(process.0 + self.config.concurrency);
         }
         self.free.push(worker.process);
-        self.record(Event::Complete { process, outcome })
+        Ok(kind)
     }
 
     /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has one.
@@ -572,7 +621,9 @@ impl<'r, W: Write> Run<'r, W> {
 
     /// Waits for open operations and faults.
     fn drain(&mut self) -> Result<(), HarnessError> {
-        let limit = self.cluster.now() + self.config.timeout + Duration::from_secs(1);
+        // After Ctrl-C, late answers are not worth the wait.
+        let late = if self.stopped() { Duration::ZERO } else { self.late.patience };
+        let limit = self.cluster.now() + self.config.timeout + late + Duration::from_secs(1);
         while !(self.idle() && self.injecting == 0) && self.cluster.now() < limit && !self.violated {
             self.receive_events(limit)?;
         }
@@ -598,11 +649,21 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn record(&mut self, event: Event) -> Result<(), HarnessError> {
+        self.inform_generators(&event);
+        self.write(event)
+    }
+
+    fn inform_generators(&mut self, event: &Event) {
+        self.workload.main.observe(event);
+        self.workload.finale.observe(event);
+    }
+
+    /// Records an event without passing it to the generators.
+    fn write(&mut self, event: Event) -> Result<(), HarnessError> {
+        let now = self.cluster.now();
         self.tally.count(&event);
         self.by_hand.iter_mut().for_each(|by_hand| by_hand.observe(&event));
-        self.workload.main.observe(&event);
-        self.workload.finale.observe(&event);
-        let now = self.cluster.now();
+        self.pace.iter_mut().for_each(|pace| pace.observe(now, &event));
         let Some(history) = &mut self.history else {
             return self.writer.add(now, event).map(drop).map_err(history_write_error);
         };

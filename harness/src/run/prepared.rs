@@ -187,6 +187,7 @@ impl PreparedTest {
                 .flatten(),
             keep_data: self.spec().keep_data || stopped.is_err(),
             failure: failure.or(stopped.err()),
+            reach: self.assembly.reach(&history, &self.deployed.faults, &self.observations),
             observations: std::mem::take(&mut self.observations),
             run_directory: self.run_directory.clone(),
             analysis,

@@ -2,11 +2,12 @@
 
 use super::Test;
 use crate::check::analyze::Analysis;
+use crate::check::reach::Reach;
 use crate::check::tally::Tally;
 use crate::report::{results, text};
 use crate::store::observations::{self, Observations};
 use crate::store::run_directory::{RunDirectory, TestFile};
-use checkers::Verdict;
+use checkers::{Report, Verdict};
 use cluster::HarnessError;
 use history::{History, Time};
 use std::fmt::{self, Display, Formatter};
@@ -55,6 +56,7 @@ pub struct RunResult {
     pub observations: Observations,
     /// A remark on the configuration.
     pub remark: Option<String>,
+    pub(crate) reach: Reach,
     pub(super) keep_data: bool,
 }
 
@@ -66,15 +68,11 @@ impl RunResult {
 
     /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
     pub fn reason(&self) -> Option<String> {
-        self.decision().map(
-            |(checker, what)| if checker == what { what.to_owned() } else { format!("{checker}: {what}") },
-        )
+        reason(&self.analysis.reports, self.verdict())
     }
 
     pub(crate) fn decision(&self) -> Option<(&str, &str)> {
-        let mut reports = self.analysis.reports.iter().filter(|report| report.verdict != Verdict::Valid);
-        let report = reports.find(|report| report.verdict == self.verdict())?;
-        Some((&report.checker, report.anomalies.first().map_or(&report.summary, |anomaly| &anomaly.name)))
+        decision(&self.analysis.reports, self.verdict())
     }
 
     /// Fails a test unless the run is valid and the harness had no error.
@@ -105,6 +103,17 @@ impl RunResult {
         }
         observed.and(deleted).and(written)
     }
+}
+
+fn decision(reports: &[Report], verdict: Verdict) -> Option<(&str, &str)> {
+    let report = reports.iter().find(|report| report.verdict == verdict && verdict != Verdict::Valid)?;
+    Some((&report.checker, report.anomalies.first().map_or(&report.summary, |anomaly| &anomaly.name)))
+}
+
+/// Returns what [`RunResult::reason`] returns for a run with these reports.
+pub(super) fn reason(reports: &[Report], verdict: Verdict) -> Option<String> {
+    let (checker, what) = decision(reports, verdict)?;
+    Some(if checker == what { what.to_owned() } else { format!("{checker}: {what}") })
 }
 
 impl Display for RunResult {

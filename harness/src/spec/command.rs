@@ -39,6 +39,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         time_limit,
         nemesis_interval,
         timeout,
+        late_answers,
         seed,
         branch,
         bug,
@@ -65,6 +66,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.span("--time-limit", Some(*time_limit), Some(30_000));
     words.span("--nemesis-interval", *nemesis_interval, usual(5_000, *swarm));
     words.span("--timeout", *timeout, usual(1_000, *swarm));
+    words.span("--late-answers", *late_answers, usual(0, *swarm));
     words.files(faults, operations.as_ref());
     words.if_some("--nemesis", faults.list());
     words.if_some("--bug", bug.as_deref());
@@ -205,9 +207,7 @@ impl Words {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::Args;
     use crate::cli::spec_of_words;
-    use clap::CommandFactory;
 
     fn parsed(words: &[&str]) -> TestSpec {
         spec_of_words(&words[1..])
@@ -220,7 +220,7 @@ mod tests {
         "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads",
         "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \
          --ops-per-key 50 --txn-length 2-3 --lease 2s --retry --nodes 3 --concurrency 3n --rate 0.5 \
-         --time-limit 90s --nemesis-interval 1500ms --timeout 2s --nemesis partition:ring,kill@new-leader \
+         --time-limit 90s --nemesis-interval 1500ms --timeout 2s --late-answers 5s --nemesis partition:ring,kill@new-leader \
          --bug stale-local-reads --snapshot-every 50 --black-box --no-heal --fail-fast=false --allow-missing \
          --store a␣place/b --time-budget 5m --keep-data",
         // With --swarm, defaults must be repeated too.
@@ -247,10 +247,10 @@ mod tests {
             assert_eq!(parsed_again, args, "{repeated_words:?}");
             repeated.append(&mut repeated_words);
         }
-        let command = Args::command();
+        let command = crate::cli::args::command();
         let test = command.find_subcommand("test").unwrap();
         let options = test.get_arguments().filter_map(|option| option.get_long());
-        for option in options.filter(|option| !matches!(*option, "help" | "password" | "quiet")) {
+        for option in options.filter(|option| !matches!(*option, "help" | "json" | "password" | "quiet")) {
             let there = |word: &String| {
                 word.strip_prefix("--").map(|word| word.split('=').next()) == Some(Some(option))
             };

@@ -3,7 +3,7 @@
 use super::{Faults, Input, Target, TestSpec};
 use cluster::{Abilities, HarnessError};
 use history::{AwaitedEvent, Event, FaultKind, History, NodeId, Phase, Rng, Time};
-use nemesis::{FaultSpec, Intent, NemesisSpec, OwnNames, Plan, PlanStep, Selector, Shape, roles};
+use nemesis::{FaultSpec, Intent, NemesisSpec, OwnNames, Plan, PlanStep, PlanStyle, Selector, Shape, roles};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -47,6 +47,8 @@ pub struct PlannedFaults {
     pub optional: bool,
     /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
     pub extensible: Option<NemesisSpec>,
+    /// Whether each step of the plan waits until the system has recovered from the one before.
+    pub paced: bool,
 }
 
 /// Returns the number of nodes of a run: that of `--nodes`, or one that `rng` chooses with `--swarm`, or 5.
@@ -69,7 +71,7 @@ pub fn needs_lossy_disks(args: &TestSpec) -> bool {
 pub fn changes_members(args: &TestSpec, system: &SystemSpec) -> bool {
     let is_known = |item: &str| {
         let name = item.split([':', '@']).next().unwrap_or_default().trim();
-        ["all", "none", TOGETHER].contains(&name) || FaultKind::ALL.iter().any(|kind| kind.name() == name)
+        ["all", "none", ""].contains(&name) || FaultKind::ALL.iter().any(|kind| kind.name() == name)
     };
     let is_own = |item: &str| {
         system
@@ -78,8 +80,10 @@ pub fn changes_members(args: &TestSpec, system: &SystemSpec) -> bool {
             .faults()
             .contains_key(item.split([':', '@']).next().unwrap_or_default().trim())
     };
-    let misspelt =
-        args.faults.list().is_some_and(|list| !list.split(',').all(|item| is_known(item) || is_own(item)));
+    let misspelt = args
+        .faults
+        .list()
+        .is_some_and(|list| !PlanStyle::split(list).1.split(',').all(|item| is_known(item) || is_own(item)));
     misspelt || requests(args, &["members"])
 }
 
@@ -87,7 +91,7 @@ pub fn changes_members(args: &TestSpec, system: &SystemSpec) -> bool {
 fn requests(args: &TestSpec, kinds: &[&str]) -> bool {
     let written = match &args.faults {
         Faults::Default => return args.swarm,
-        Faults::List(list) if without_together(list).0 == "all" => return true,
+        Faults::List(list) if PlanStyle::split(list).1 == "all" => return true,
         Faults::List(text) | Faults::File { text, .. } => text.to_ascii_lowercase(),
         Faults::Plan(plan) => plan.text().to_ascii_lowercase(),
     };
@@ -109,15 +113,16 @@ impl PlannedFaults {
     ) -> Result<PlannedFaults, HarnessError> {
         let planned =
             if let Faults::Plan(plan) = &args.faults { Some(read_plan(plan, nodes)?) } else { None };
-        let mut spec = match &planned {
-            Some(_) => NemesisSpec::new(Vec::new(), interval(args, rng)),
+        let (mut spec, mut style) = match &planned {
+            Some(_) => (NemesisSpec::new(Vec::new(), interval(args, rng)), PlanStyle::default()),
             None => nemesis_spec(args, system, nodes, abilities, rng)?,
         };
+        let requested = [&spec.fault_specs[..], &style.last].concat();
         let intents: Vec<Intent> = match &planned {
             Some(plan) => plan.0.iter().map(|step| step.intent.clone()).collect(),
-            None => spec.fault_specs.iter().map(FaultSpec::repair).collect(),
+            None => requested.iter().map(FaultSpec::repair).collect(),
         };
-        check_requests(&spec.fault_specs, planned.as_ref(), (args, system), nodes, abilities)
+        check_requests(&requested, planned.as_ref(), (args, system), nodes, abilities)
             .map_err(|error| HarnessError::new("inject the requested faults", error))?;
         let own = Vec::from_iter(BTreeSet::from_iter(
             intents.iter().filter_map(Intent::own_name).map(str::to_owned),
@@ -136,7 +141,9 @@ impl PlannedFaults {
             ));
         }
         kinds.retain(|kind| !missing.contains_key(kind));
-        spec.fault_specs.retain(|fault| kinds.contains(&fault.kind) || fault.own_name().is_some());
+        for faults in [&mut spec.fault_specs, &mut style.last] {
+            faults.retain(|fault| kinds.contains(&fault.kind) || fault.own_name().is_some());
+        }
         let plan = match planned {
             Some(plan) => Plan(
                 plan.0
@@ -145,28 +152,40 @@ impl PlannedFaults {
                     .collect(),
             ),
             None => {
-                let plan = nemesis::limited_plan(&spec, args.time_limit, rng.split("plan")).map_err(|why| {
+                let plan = nemesis::styled_plan(&spec, &style, args.time_limit, rng.split("plan")).map_err(|why| {
                     HarnessError::new("plan the faults", why)
                         .advise("Use a shorter --time-limit or a longer --nemesis-interval, and `tribunal sweep` for many runs.")
                 })?;
                 if system.reports_leader() { plan } else { plan.without_leaders() }
             }
         };
-        let nemesis = listed(&spec, system);
+        let nemesis = listed(&spec, &style, system);
         let left_out = left_out(args, system, nodes, abilities)?;
         // Otherwise the user has chosen when faults or operations end.
         let is_open =
             !args.faults.is_plan() && args.operations.is_none() && spec.stop.is_none() && !args.no_heal;
+        spec.fault_specs.extend(style.last);
         let (interval, extensible) = (spec.interval, is_open.then_some(spec));
         let optional = args.swarm && args.faults == Faults::Default;
-        Ok(PlannedFaults { nemesis, kinds, own, plan, interval, missing, left_out, optional, extensible })
+        Ok(PlannedFaults {
+            nemesis,
+            kinds,
+            own,
+            plan,
+            interval,
+            missing,
+            left_out,
+            optional,
+            extensible,
+            paced: style.paced,
+        })
     }
 }
 
 /// Returns the faults as a list for `--nemesis`.
-fn listed(spec: &NemesisSpec, system: &SystemSpec) -> String {
+fn listed(spec: &NemesisSpec, style: &PlanStyle, system: &SystemSpec) -> String {
     let mut listed: Vec<String> = spec.fault_specs.iter().map(FaultSpec::to_string).collect();
-    listed.extend(spec.together.then(|| TOGETHER.to_owned()));
+    listed.extend(PlanStyle::items(style));
     let list = own_names(system).to_typed(&roles::to_names(&listed.join(","), &system.application().roles));
     if listed.is_empty() { "none".to_owned() } else { list }
 }
@@ -310,7 +329,7 @@ fn left_out(
     nodes: u16,
     abilities: &Abilities,
 ) -> Result<BTreeMap<FaultKind, String>, HarnessError> {
-    let is_all = args.faults.list().map(|list| without_together(list).0 == "all");
+    let is_all = args.faults.list().map(|list| PlanStyle::split(list).1 == "all");
     if args.faults.is_written() || is_all == Some(false) {
         return Ok(BTreeMap::new());
     }
@@ -325,16 +344,6 @@ fn left_out(
     Ok(FaultKind::survivable().filter(is_wanted).filter_map(|kind| Some((kind, reason(kind)?))).collect())
 }
 
-/// The word in a list of faults that lets some of them coincide.
-const TOGETHER: &str = "together";
-
-/// Returns the list without this word, and whether it was there.
-fn without_together(list: &str) -> (String, bool) {
-    let items: Vec<&str> = list.split(',').map(str::trim).collect();
-    let others: Vec<&str> = items.iter().copied().filter(|item| *item != TOGETHER).collect();
-    (others.join(","), others.len() < items.len())
-}
-
 fn interval(args: &TestSpec, rng: &Rng) -> Duration {
     let default_interval =
         || if args.swarm { nemesis::swarm_interval(DEFAULT_INTERVAL, rng) } else { DEFAULT_INTERVAL };
@@ -347,23 +356,30 @@ fn nemesis_spec(
     nodes: u16,
     abilities: &Abilities,
     rng: &Rng,
-) -> Result<NemesisSpec, HarnessError> {
+) -> Result<(NemesisSpec, PlanStyle), HarnessError> {
     let interval = interval(args, rng);
     let possible = |mut faults: Vec<FaultSpec>| {
         faults.retain(|fault| obstacle(fault, nodes, abilities).is_none());
         faults
     };
     let tolerated = possible(tolerated_faults(system, abilities)?);
-    let listed = |list: &str| {
-        let (list, together) = without_together(list);
-        let faults = if list == "all" { Ok(tolerated.clone()) } else { parse_list(&list, system, abilities) };
-        let faults = faults.map_err(|error| HarnessError::new("use --nemesis", error))?;
-        Ok::<_, HarnessError>(NemesisSpec { together, ..NemesisSpec::new(faults, interval) })
+    let parsed = |list: &str| {
+        let faults = if list == "all" { Ok(tolerated.clone()) } else { parse_list(list, system, abilities) };
+        faults.map_err(|error| HarnessError::new("use --nemesis", error))
     };
+    let (mut style, list, last) = PlanStyle::split(args.faults.list().unwrap_or_default());
+    if !last.is_empty() {
+        style.last = parsed(&last)?;
+    }
     let spec = match &args.faults {
         Faults::File { file, text } => NemesisSpec::read(text, interval)
             .map_err(|error| HarnessError::new(format!("use the nemesis file {}", file.display()), error))?,
-        Faults::List(list) => listed(list)?,
+        Faults::List(_) if list.is_empty() && !style.last.is_empty() => {
+            NemesisSpec::new(Vec::new(), interval)
+        }
+        Faults::List(_) => {
+            NemesisSpec { together: style.together, ..NemesisSpec::new(parsed(&list)?, interval) }
+        }
         _ if args.swarm => NemesisSpec::new(possible(documented_faults(system, abilities)?), interval),
         _ => {
             let usual = |fault: &FaultSpec| DEFAULT_FAULTS.contains(&fault.kind);
@@ -371,11 +387,18 @@ fn nemesis_spec(
         }
     };
     let lacks_leader = |fault: &FaultSpec| fault.needs_leader() && !system.reports_leader();
-    check_leader(system, &spec.fault_specs)?;
-    let mut spec = if args.swarm { nemesis::swarm(spec, &abilities.messages, rng) } else { spec };
-    // A swarm may add a fault that waits for a new leader.
-    spec.fault_specs.retain(|fault| !lacks_leader(fault));
-    Ok(spec)
+    check_leader(system, &[&spec.fault_specs[..], &style.last].concat())?;
+    let (mut spec, mut style) = match args.swarm {
+        true if args.faults.is_written() => (nemesis::swarm(spec, &abilities.messages, rng), style),
+        true => nemesis::swarm_races(&spec, style, &abilities.messages, !args.on.is_sim(), rng),
+        false => (spec, style),
+    };
+    style.together = spec.together;
+    // A swarm may add a fault that needs a leader.
+    for faults in [&mut spec.fault_specs, &mut style.last] {
+        faults.retain(|fault| !lacks_leader(fault));
+    }
+    Ok((spec, style))
 }
 
 /// Refuses faults that select the leader of a system that reports none.

@@ -8,6 +8,7 @@ mod input;
 pub(crate) mod operations;
 pub(crate) mod passwords;
 pub(crate) mod programs;
+pub(crate) mod protocol_settings;
 pub(crate) mod rules;
 pub(crate) mod setup;
 pub(crate) mod suggest;
@@ -51,7 +52,7 @@ pub(crate) const NEMESIS_INTERVAL_OF_PLAN: &str = "the plan defines the times of
 pub struct TestSpec {
     /// The system under test: a name such as `raft` or `etcd`, or the path of a definition.
     pub system: String,
-    /// Changes of the section `[settings]` of its definition.
+    /// Changes of the section `[settings]` of its definition, or of the settings of a protocol.
     pub set: Vec<Setting>,
     /// Changes of the section `[client]` of its definition.
     pub client_option: Vec<Setting>,
@@ -86,6 +87,9 @@ pub struct TestSpec {
     pub rate: f64,
     /// The time after which a client records an unanswered operation as unknown.
     pub timeout: Option<Duration>,
+    /// How long an operation stays open after its timeout, while its client goes on; an answer in this time is recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_answers: Option<Duration>,
     /// Whether clients retry unanswered and rejected operations on other nodes.
     pub retry: bool,
     /// The duration of the main phase.
@@ -139,6 +143,7 @@ impl TestSpec {
             concurrency: None,
             rate: DEFAULT_RATE,
             timeout: None,
+            late_answers: None,
             retry: false,
             time_limit: Duration::from_secs(30),
             faults: Faults::Default,

@@ -1,5 +1,6 @@
 //! Derives the parts of a test from its arguments, and refuses values that make no sense.
 
+use super::protocol_settings::ProtocolSettings;
 use super::rules::{Method, Rules};
 use super::target::SPARES;
 use super::{
@@ -111,7 +112,12 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
         let texts = settings.iter().map(|setting| reveal(&setting.0)).collect::<Result<Vec<_>, _>>();
         texts.map_err(|why| HarnessError::new("use a password", why))
     };
-    let set = revealed(&args.set, passwords::setting)?;
+    ProtocolSettings::of(args, &system)?;
+    let set = if matches!(system, SystemSpec::Protocol(_)) {
+        Vec::new()
+    } else {
+        revealed(&args.set, passwords::setting)?
+    };
     let system = system.with_options(&set, &revealed(&args.client_option, passwords::client_option)?)?;
     if let Some(definition) = programs::definition(&system) {
         return programs::check(args, definition).map(|()| system.clone());

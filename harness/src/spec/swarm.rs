@@ -3,9 +3,11 @@
 //! A bug may need many clients or a single one, long transactions or one contended key. No setting is best for all of them,
 //! so each seed has its own.
 
+use super::protocol_settings::ProtocolSettings;
 use super::rules::Rules;
-use super::{DEFAULT_TIMEOUT, Target, TestSpec, TxnLength, setup};
+use super::{DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, setup};
 use history::Rng;
+use protocols::Timing;
 use std::time::Duration;
 use systems::SystemSpec;
 use workloads::WorkloadInfo;
@@ -18,6 +20,14 @@ const LENGTHS: [Option<TxnLength>; 5] =
     [None, None, Some(TxnLength(1, 1)), Some(TxnLength(2, 4)), Some(TxnLength(4, 8))];
 const LEASES_MS: [Option<u64>; 5] = [None, None, Some(100), Some(1_500), Some(0)];
 const SNAPSHOTS: [Option<u64>; 4] = [None, None, Some(150), Some(10)];
+/// The settings of protocols; an empty value leaves the default.
+const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
+    ("election_timeout", &["", "", "30ms", "30ms", "60ms"]),
+    ("stragglers", &["", "", "10", "100"]),
+    ("late_duplicates", &["", "", "20", "200"]),
+];
+/// A busy machine would miss shorter timeouts.
+const REAL_SETTINGS: [(&str, &[&str]); 1] = [("election_timeout", &["", "120ms"])];
 
 /// With `--swarm`, chooses random values for the options of clients and operations that were not given.
 /// `seed` determines them. They become part of the command that repeats the run.
@@ -25,7 +35,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     if !args.swarm || args.operations.is_some() {
         return args;
     }
-    let mut rng = Rng::new(seed).split("swarm options");
+    let (args, mut rng) = (with_settings(args, system, seed), Rng::new(seed).split("swarm options"));
     let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
     let rules = Rules::of_system(system).unwrap_or_default();
     let built_in = workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name);
@@ -79,6 +89,49 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     drawn
 }
 
+/// Draws the settings of the system, by name.
+fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, String)> {
+    // Each has its own stream, so that a new one does not change the others.
+    let stream = |name: &str| Rng::new(seed).split("swarm settings").split(name);
+    let SystemSpec::Protocol(info) = system else {
+        let ranges = system.application().swarm.into_iter();
+        return ranges.map(|(name, range)| (name.clone(), range.draw(&mut stream(&name)))).collect();
+    };
+    // The other protocols rely on a network that delivers in time.
+    if args.faults.is_written() || !info.tolerates.contains(&"packets") {
+        return Vec::new();
+    }
+    let choices: &[(&str, &[&str])] = if args.on.is_sim() { &SIMULATED_SETTINGS } else { &REAL_SETTINGS };
+    let drawn = choices.iter().filter_map(|(name, values)| Some((*name, *stream(name).pick(values)?)));
+    drawn
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
+}
+
+/// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and timeouts of clients
+/// on its scale.
+fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    let is_given = |name: &str| args.set.iter().any(|given| given.0.split('=').next() == Some(name));
+    let drawn = settings(&args, system, seed).into_iter().filter(|(name, _)| !is_given(name));
+    let drawn: Vec<Setting> = drawn.map(|(name, value)| Setting::new(format!("{name}={value}"))).collect();
+    args.set.extend(drawn);
+    // A nemesis file has its own times.
+    if args.faults.is_written() {
+        return args;
+    }
+    let election = ProtocolSettings::of(&args, system).unwrap_or_default().timing.election;
+    if args.on.is_sim() && election < Timing::default().election {
+        let mut rng = Rng::new(seed).split("swarm scale");
+        let [interval, timeout] =
+            [[1, 2, 2, 4], [2, 3, 3, 10]].map(|times| rng.pick(&times).map(|times| election * *times));
+        args.nemesis_interval = args.nemesis_interval.or(interval);
+        args.timeout = args.timeout.or(timeout);
+    }
+    let late = Duration::from_secs(if args.on.is_sim() { 3 } else { 10 });
+    TestSpec { late_answers: args.late_answers.or(Some(late)), ..args }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,7 +151,8 @@ mod tests {
         let different = |value: fn(&TestSpec) -> String| all.iter().map(value).collect::<BTreeSet<_>>().len();
         assert!(different(|args| format!("{:?}", args.workload)) > 10);
         assert_eq!(different(|args| args.concurrency().to_owned()), 4);
-        assert_eq!(different(|args| format!("{:?}", args.timeout)), 3);
+        assert_eq!(different(|args| format!("{:?}", args.timeout)), 8);
+        assert_eq!(different(|args| format!("{:?}", args.set)), 27);
         assert_eq!(different(|args| format!("{:?}", args.keys)), 4);
         assert!(different(|args| format!("{:?}", args.txn_length)) >= 3);
         assert_eq!(different(|args| args.retry.to_string()), 2);

@@ -45,7 +45,8 @@ pub type Message = (Time, Option<Time>, NodeId, NodeId, MessageKind);
 
 /// Records the leaders, terms and clocks of a cluster during a run.
 pub struct Observer {
-    clocks: ClockWriter,
+    /// `None` if only leaders are recorded.
+    clocks: Option<ClockWriter>,
     clocks_read_at: Time,
     leaders: Vec<(Time, Vec<NodeId>)>,
     terms: Vec<(Time, NodeId, u64)>,
@@ -61,13 +62,18 @@ impl Observer {
     /// Creates an observer for the run in the directory `run`. `real` is false for simulated clusters, whose time has no
     /// relation to the time of day: then [`Observations::epoch_ns`] is `None`.
     pub fn of(run: &Path, real: bool) -> Observer {
+        Observer { clocks: Some(ClockWriter::of(run)), real, ..Observer::of_leaders() }
+    }
+
+    /// Creates an observer that records only the leaders of a simulated cluster, and writes no file.
+    pub(crate) fn of_leaders() -> Observer {
         Observer {
-            clocks: ClockWriter::of(run),
+            clocks: None,
             clocks_read_at: Time::ZERO,
             leaders: Vec::new(),
             terms: Vec::new(),
             last_terms: BTreeMap::new(),
-            real,
+            real: false,
             epoch_ns: None,
             usage: Vec::new(),
         }
@@ -91,6 +97,7 @@ impl Observer {
         if self.leaders.last().is_none_or(|(_, last)| *last != leaders) {
             self.leaders.push((now, leaders));
         }
+        let Some(clocks) = &mut self.clocks else { return Ok(()) };
         for (node, term) in cluster.terms() {
             if self.last_terms.insert(node, term) != Some(term) {
                 self.terms.push((now, node, term));
@@ -98,7 +105,7 @@ impl Observer {
         }
         if now >= self.clocks_read_at + CLOCK_INTERVAL {
             self.clocks_read_at = now;
-            self.clocks.record(&cluster.clocks())?;
+            clocks.record(&cluster.clocks())?;
         }
         Ok(())
     }

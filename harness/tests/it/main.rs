@@ -41,6 +41,7 @@ mod packages;
 mod page;
 mod primary_backup;
 mod protocols;
+mod races;
 mod readings;
 mod remote_engines;
 mod runs;

@@ -76,6 +76,9 @@ pub trait Cluster {
         timeout: Duration,
     ) -> Result<(), HarnessError>;
 
+    /// Releases the connections of a client whose last call has completed, and that makes no more.
+    fn retire(&mut self, _process: ProcessId) {}
+
     /// Begins to inject or repair a fault, and returns at once. The result arrives exactly once, as a
     /// [`ClusterEvent::Injected`].
     ///

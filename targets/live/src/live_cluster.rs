@@ -371,6 +371,12 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         })
     }
 
+    fn retire(&mut self, process: ProcessId) {
+        if let Some(running) = &mut self.running {
+            running.workers.remove(&process);
+        }
+    }
+
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
         self.check_nodes(&fault)?;
         let sent = self.running("inject a fault")?.faults.send(fault);

@@ -21,6 +21,16 @@ pub struct Environment {
     pub drift: u32,
 }
 
+/// What makes the network of a run harsher than the one that its seed draws.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Conditions {
+    /// How many messages arrive up to ten seconds late, out of a thousand.
+    pub stragglers: u16,
+    /// How many messages arrive a second time up to ten seconds later, out of a thousand; also if their receiver has restarted.
+    pub late_duplicates: u16,
+}
+
 impl Environment {
     /// Draws a random environment: anything from a quiet rack to a poor wide-area network with slow disks.
     pub fn draw(rng: &mut Rng) -> Environment {

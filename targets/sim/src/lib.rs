@@ -24,7 +24,7 @@ mod throttle;
 
 pub use clock::Clock;
 pub use delay_seed::DelaySeed;
-pub use environment::Environment;
+pub use environment::{Conditions, Environment};
 pub use event_queue::EventQueue;
 pub use network::Network;
 pub use simulation::Simulation;

@@ -1,7 +1,7 @@
 //! The simulated network between the nodes.
 
-use crate::Environment;
 use crate::delay_seed::DelaySeed;
+use crate::{Conditions, Environment};
 use cluster::SentMessage;
 use history::{Link, LinkFault, MessageKind, NodeId, Rng, Time};
 use std::time::Duration;
@@ -15,6 +15,7 @@ pub struct Network<M> {
     nodes: usize,
     links: Vec<LinkState<M>>,
     environment: Environment,
+    pub(crate) conditions: Conditions,
     rng: Rng,
     /// Makes random delays depend only on the nodes and the time, and on no earlier message, if it has a seed.
     pub delay_seed: DelaySeed,
@@ -53,6 +54,7 @@ impl<M> Network<M> {
             nodes,
             links: (0..nodes * nodes).map(|_| healthy()).collect(),
             environment,
+            conditions: Conditions::default(),
             rng,
             delay_seed: DelaySeed::default(),
             sent: 0,
@@ -122,7 +124,18 @@ impl<M> Network<M> {
         let leaves = if bytes_per_second > 0 { self.queue(at, now, bytes_per_second) } else { now };
         let twice = self.rng.permille(self.environment.duplicate) || self.rng.permille(duplicate);
         let first = self.arrival_time(fault, leaves);
-        [Some(first), twice.then(|| self.arrival_time(fault, leaves))]
+        let second = twice.then(|| self.arrival_time(fault, leaves));
+        let Conditions { stragglers, late_duplicates } = self.conditions;
+        let late_copy = self.long_delay(late_duplicates).map(|delay| first + delay);
+        [Some(first + self.long_delay(stragglers).unwrap_or_default()), second.or(late_copy)]
+    }
+
+    /// Draws a delay for `permille` of a thousand messages: 10 ms to 10 s, each power of two as likely as the others.
+    fn long_delay(&mut self, permille: u16) -> Option<Duration> {
+        (permille > 0 && self.rng.permille(permille)).then(|| {
+            let low = Duration::from_millis(10 << self.rng.below(10));
+            self.rng.span(low, 2 * low)
+        })
     }
 
     /// Sends a client's request or a response at `now`, and returns its arrival time. This path is short and never

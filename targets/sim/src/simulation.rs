@@ -1,10 +1,10 @@
 //! The simulated cluster.
 
-use crate::Environment;
 use crate::clock::Clock;
 use crate::event_queue::EventQueue;
 use crate::machine::{Event, Machine};
 use crate::network::Network;
+use crate::{Conditions, Environment};
 use cluster::{
     Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Redirect, ResourceUsage, Roster,
     SentMessage,
@@ -121,6 +121,13 @@ impl<P: Protocol> Simulation<P> {
     #[must_use]
     pub fn retrying(self) -> Simulation<P> {
         Simulation { retries: true, ..self }
+    }
+
+    /// Makes the network harsher than the seed has drawn it.
+    #[must_use]
+    pub fn under(mut self, conditions: Conditions) -> Simulation<P> {
+        self.network.conditions = conditions;
+        self
     }
 
     /// Lets the run go on if the protocol violates an invariant, so that only clients can notice it.
@@ -491,7 +498,8 @@ impl<P: Protocol> Cluster for Simulation<P> {
         let mut nodes = self.roster.members();
         nodes.retain(|node| {
             let machine = &self.machines[usize::from(node.0 - 1)];
-            machine.core.as_ref().is_none_or(Protocol::is_recovering)
+            // A node that is shutting down is about to lose its state.
+            machine.terminating || machine.core.as_ref().is_none_or(Protocol::is_recovering)
         });
         nodes
     }

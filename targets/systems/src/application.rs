@@ -5,6 +5,7 @@
 
 use crate::definition::{Definition, Process, SHIPPED_DEFINITIONS};
 use crate::own_faults::OwnFaults;
+use crate::ranges::{self, SettingRange};
 use crate::typed;
 use cluster::Roles;
 use history::NodeId;
@@ -41,6 +42,8 @@ pub struct Application {
     pub operations: BTreeMap<String, BTreeSet<String>>,
     /// The faults and triggers of the definition.
     pub own: OwnFaults,
+    /// The values of settings from which `--swarm` draws.
+    pub swarm: BTreeMap<String, SettingRange>,
     /// The Compose file whose services are the roles, if they have no processes.
     pub compose: Option<PathBuf>,
     /// The roles to which clients connect.
@@ -80,6 +83,7 @@ struct Keys {
     guarantees: Option<IgnoredAny>,
     workloads: BTreeMap<String, WorkloadKeys>,
     check: Vec<CheckKeys>,
+    swarm: BTreeMap<String, SettingRange>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -133,7 +137,7 @@ pub(crate) fn parse(text: &str) -> Result<Definition, String> {
         // The keys that are read beside the definition.
         error.to_string().replace(
             "`guarantees`\n",
-            "`guarantees`, `roles`, `compose`, `workloads`, `check`, `fault`, `triggers`\n",
+            "`guarantees`, `roles`, `compose`, `workloads`, `check`, `fault`, `triggers`, `swarm`\n",
         )
     })?;
     if keys.compose.is_some() {
@@ -170,7 +174,7 @@ pub(crate) fn parse(text: &str) -> Result<Definition, String> {
 fn remove_keys(root: &mut DeTable<'_>) -> Result<(), String> {
     let remove =
         |table: &mut DeTable<'_>, keys: &[&str]| keys.iter().for_each(|key| drop(table.remove(*key)));
-    remove(root, &["roles", "workloads", "check", "fault", "triggers"]);
+    remove(root, &["roles", "workloads", "check", "fault", "triggers", "swarm"]);
     let has_services = root.remove("compose").is_some();
     if has_services {
         let none = DeValue::Array(toml::de::DeArray::new());
@@ -267,6 +271,7 @@ impl Application {
             has_client: keys.client.is_some(),
             init: keys.cluster.init,
             checks: keys.check,
+            swarm: keys.swarm,
             ..Application::default()
         };
         for process in keys.process {
@@ -286,6 +291,7 @@ impl Application {
             client.role.map_or_else(|| application.roles_with_port(definition), |role| vec![role]);
         application.leader_roles =
             keys.cluster.leader_role.map_or_else(|| application.client_roles.clone(), |role| vec![role]);
+        ranges::check(&application.swarm, definition)?;
         application.check(definition).map(|()| application)
     }
 

@@ -13,6 +13,7 @@ mod frames;
 mod json_lines;
 mod node_program;
 mod own_faults;
+mod ranges;
 mod reference;
 pub mod supervisor;
 mod typed;
@@ -23,6 +24,7 @@ pub use defined::DefinedSystem;
 pub use definition::{Definition, SHIPPED_DEFINITIONS};
 pub use json_lines::operation_as_json;
 pub use own_faults::OwnFaults;
+pub use ranges::SettingRange;
 pub use reference::ReferenceSystem;
 pub use variables::{NodeVariables, Variables};
 
@@ -80,7 +82,8 @@ impl SystemSpec {
             (system, None) => return Ok(system),
             (SystemSpec::Protocol(info), Some(option)) => {
                 let name = info.name;
-                let why = format!("protocols such as {name} have no settings for --set or --client-option");
+                let why =
+                    format!("protocols such as {name} have no definition whose options could be changed");
                 return Err(refused(option, why));
             }
             (SystemSpec::Defined(definition), _) => Arc::unwrap_or_clone(definition),

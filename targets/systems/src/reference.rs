@@ -7,8 +7,8 @@ use cluster::{
     NodeConfig, NodeStatus, Ports, System,
 };
 use history::{Call, CallId, CallKind, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason};
-use protocols::catalog;
 use protocols::rpc::{self, NodeAddresses, Request, Response, StatusReport};
+use protocols::{Timing, catalog};
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
@@ -25,19 +25,26 @@ pub struct ReferenceSystem {
     protocol: String,
     bug: Option<String>,
     retries: bool,
+    timing: Timing,
 }
 
 impl ReferenceSystem {
     /// Creates the system for the protocol with this name. `program` is the path of this program, which runs each node with its
     /// command `node`. `bug` is the name of the known bug that the nodes have; `None` for the correct protocol.
     pub fn new(program: PathBuf, protocol: String, bug: Option<String>) -> ReferenceSystem {
-        ReferenceSystem { program, protocol, bug, retries: false }
+        ReferenceSystem { program, protocol, bug, retries: false, timing: Timing::default() }
     }
 
     /// Sets whether clients send a call again if no response arrived.
     #[must_use]
     pub fn retrying(self, retries: bool) -> ReferenceSystem {
         ReferenceSystem { retries, ..self }
+    }
+
+    /// Sets the interval of heartbeats and the election timeout of the nodes.
+    #[must_use]
+    pub fn with_timing(self, timing: Timing) -> ReferenceSystem {
+        ReferenceSystem { timing, ..self }
     }
 }
 
@@ -68,6 +75,10 @@ impl System for ReferenceSystem {
         give("seed", config.seed.to_string());
         give("parent", config.parent.to_string());
         give("listen", config.listen.to_string());
+        if self.timing != Timing::default() {
+            give("heartbeat-ms", self.timing.heartbeat.as_millis().to_string());
+            give("election-ms", self.timing.election.as_millis().to_string());
+        }
         let Ports { peers, clients, control } = config.ports;
         give("ports", format!("{peers},{clients},{control}"));
         config.peers.iter().for_each(|(node, address)| give("peer", format!("{node}={address}")));

@@ -1,14 +1,17 @@
 //! The options and commands that stand beside the public types of arguments, which are fixed: a mapping, `--json`, `up`, and others.
 
+use super::{MoreSweepArgs, SweepArgs};
 use crate::cli::args::maelstrom::MaelstromArgs;
 use crate::cli::args::{Args, STORE, TestArgs, of_runs, store};
 use crate::run::by_hand;
+use crate::spec::TestSpec;
 use clap::builder::ArgPredicate;
 use clap::{Arg, ArgAction, ArgMatches, CommandFactory, FromArgMatches};
 use cluster::HarnessError;
 use history::formats::{Mapping, decode_text};
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 // A doc comment here would replace the description of `check` in its help.
 #[derive(Debug, Default, clap::Args)]
@@ -62,10 +65,36 @@ fn suite() -> Arg {
     Arg::new(SUITE).value_name("COMMAND").num_args(1..).last(true).help(help).help_heading(None::<&str>)
 }
 
-/// Returns the command after the `--` of `test` or `up`.
-pub fn suite_of(matches: &ArgMatches) -> Vec<String> {
-    let words = matches.subcommand().and_then(|(_, options)| options.get_many::<String>(SUITE));
-    words.into_iter().flatten().cloned().collect()
+const LATE_ANSWERS: &str = "late-answers";
+
+fn late_answers() -> Arg {
+    let help = "Keep an operation open for this time after --timeout while its client goes on, and record an answer that still comes \
+                [default: 0s; with --swarm, some seconds]";
+    let option =
+        Arg::new(LATE_ANSWERS).long(LATE_ANSWERS).value_name("DURATION").value_parser(nemesis::duration);
+    option.allow_negative_numbers(true).help(help).help_heading("Workload").hide_short_help(true)
+}
+
+/// The arguments of `test` and `up` for which [`TestArgs`] has no field.
+#[derive(Debug, Clone)]
+pub struct MoreTestArgs {
+    /// The command after `--`.
+    pub command: Vec<String>,
+    pub late_answers: Option<Duration>,
+}
+
+impl MoreTestArgs {
+    /// Takes them from the command line of one of these subcommands.
+    pub fn of(matches: &ArgMatches) -> MoreTestArgs {
+        let options = matches.subcommand().map_or(matches, |(_, options)| options);
+        let command = options.get_many::<String>(SUITE).into_iter().flatten().cloned().collect();
+        MoreTestArgs { command, late_answers: options.get_one(LATE_ANSWERS).copied() }
+    }
+
+    /// Returns the test with these arguments.
+    pub fn added_to(self, spec: TestSpec) -> TestSpec {
+        TestSpec { command: self.command, late_answers: self.late_answers, ..spec }
+    }
 }
 
 const EXAMPLE: &str = "example";
@@ -133,12 +162,14 @@ fn up() -> clap::Command {
         .mut_arg("time_limit", |option| option.default_value("24h").help("Time after which the cluster ends"))
         .mut_arg("workload", |option| option.help("Workload to run meanwhile [default: none]"))
         .arg(suite().help(command))
+        .arg(late_answers())
 }
 
 /// A command line that was parsed.
 pub enum Parsed {
     /// One of the commands of [`Args`].
     Known(Box<Args>, MappingArgs),
+    Sweep(Box<SweepArgs>, MoreSweepArgs),
     Up(Box<TestArgs>),
     Fault(FaultArgs),
     Maelstrom(Box<MaelstromArgs>),
@@ -165,7 +196,8 @@ pub fn command() -> clap::Command {
                 of_runs::trust()
                     .help("Run the checks that the definition of a downloaded or copied run names"),
             ),
-            "test" => command.arg(json()).arg(suite()),
+            "test" => command.arg(json()).arg(suite()).arg(late_answers()),
+            "sweep" => <MoreSweepArgs as clap::Args>::augment_args(command.arg(json())),
             "init" => with_compose(command.arg(example())),
             name if REPORTING.contains(&name) => command.arg(json()),
             _ => command,
@@ -181,6 +213,10 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<(Parsed, ArgMa
     let mapping = matches.subcommand_matches("check").map(MappingArgs::from_arg_matches).transpose()?;
     let parsed = match matches.subcommand() {
         Some(("up", options)) => Parsed::Up(Box::new(TestArgs::from_arg_matches(options)?)),
+        Some(("sweep", options)) => Parsed::Sweep(
+            Box::new(SweepArgs::from_arg_matches(options)?),
+            MoreSweepArgs::from_arg_matches(options)?,
+        ),
         Some(("fault", options)) => Parsed::Fault(FaultArgs::from_arg_matches(options)?),
         Some(("maelstrom", command)) => Parsed::Maelstrom(Box::new(MaelstromArgs::from_arg_matches(
             command.subcommand_matches("test").unwrap_or(command),

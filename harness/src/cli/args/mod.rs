@@ -13,12 +13,13 @@ pub use crate::spec::passwords::SSH_PASSWORD_VARIABLE;
 pub use crate::spec::target::REMOTE_DIR;
 pub use crate::spec::{DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIMEOUT, STORE, TxnLength};
 pub use mapping::command;
-pub(crate) use of_runs::is_trusted;
 pub use of_runs::{CompareArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs};
+pub(crate) use of_runs::{MoreSweepArgs, is_trusted};
 
 use crate::spec::{Branch, passwords};
 use clap::builder::{OsStringValueParser, StringValueParser, TypedValueParser};
-use clap::{Parser, Subcommand, ValueEnum};
+use clap::{FromArgMatches, Parser, Subcommand, ValueEnum};
+use mapping::MoreTestArgs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -118,7 +119,7 @@ pub enum Command {
 pub struct TestArgs {
     /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, or a Compose file
     pub system: String,
-    /// Change the setting KEY in the `[settings]` section of the system's definition to VALUE; can be repeated
+    /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol, to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]
     pub set: Vec<String>,
     /// Set the option KEY in the `[client]` section of the system's definition to VALUE; can be repeated
@@ -274,14 +275,15 @@ fn only_common_options(option: clap::Arg) -> clap::Arg {
 
 impl TestArgs {
     /// Parses the words after `tribunal`, as suites and recorded runs have them.
-    pub(crate) fn parse(words: impl IntoIterator<Item = impl AsRef<str>>) -> Result<TestArgs, String> {
-        let words = words.into_iter().map(|word| word.as_ref().to_owned());
-        match Args::try_parse_from(["tribunal".to_owned()].into_iter().chain(words)).map(|args| args.command)
-        {
-            Ok(Command::Test(args)) => Ok(*args),
-            Ok(_) => Err("they are not options of `tribunal test`".to_owned()),
-            Err(error) => Err(error.to_string()),
-        }
+    pub(crate) fn parse(
+        words: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> Result<(TestArgs, MoreTestArgs), String> {
+        let words =
+            ["tribunal".into()].into_iter().chain(words.into_iter().map(|word| word.as_ref().to_owned()));
+        let matches = command().try_get_matches_from(words).map_err(|error| error.to_string())?;
+        let options = matches.subcommand_matches("test").ok_or("they are not options of `tribunal test`")?;
+        let args = TestArgs::from_arg_matches(options).map_err(|error| error.to_string())?;
+        Ok((args, MoreTestArgs::of(&matches)))
     }
 
     /// Returns the value of `--concurrency`, or its default.

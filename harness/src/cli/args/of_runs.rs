@@ -105,7 +105,7 @@ pub struct ShrinkArgs {
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = "Examples:
   tribunal sweep raft --seeds 1000
-  tribunal sweep raft multipaxos --seeds 1-200 --workload register,append -- --swarm --time-limit 60s
+  tribunal sweep raft multipaxos --seeds 1-200 --workload register,append -- --time-limit 60s
   tribunal sweep --bug all --max-anomalies 5 -- --black-box
       how many seeds it takes until clients notice each known bug
   tribunal sweep --suite suite.toml --shard auto
@@ -159,6 +159,14 @@ pub struct SweepArgs {
     /// Options of `tribunal test` for every run [default: --on sim for systems that can be simulated]
     #[arg(last = true, value_name = "OPTIONS")]
     pub options: Vec<String>,
+}
+
+// The options of `tribunal sweep` for which `SweepArgs`, which is public and exhaustive, has no field.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct MoreSweepArgs {
+    /// Run each seed with the defaults of `tribunal test` [default: --swarm, unless the options name faults or operations]
+    #[arg(long, conflicts_with_all = ["suite", "resume"])]
+    pub no_swarm: bool,
 }
 
 /// Arguments of `tribunal merge`.

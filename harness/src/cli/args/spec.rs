@@ -11,8 +11,11 @@ use std::path::{Path, PathBuf};
 impl TestArgs {
     /// Returns the test that the words of a stored or typed command line describe, without reading its files.
     pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
-        let args = without_ignored_options(TestArgs::parse(words)?).0;
-        refuse_without_effect(&args).map(|()| args.outline()).map_err(|error| error.to_string())
+        let (args, more) = TestArgs::parse(words)?;
+        let args = without_ignored_options(args).0;
+        refuse_without_effect(&args)
+            .map(|()| more.added_to(args.outline()))
+            .map_err(|error| error.to_string())
     }
 
     /// Returns the test, with the contents of the files that the options name.
@@ -75,6 +78,7 @@ impl TestArgs {
             },
             operations: operations.map(Input::unread),
             command: Vec::new(),
+            late_answers: None,
             faults: faults(plan, nemesis_file, nemesis),
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,

@@ -141,11 +141,11 @@ fn prepare(args: &CompareArgs) -> Result<Prepared, HarnessError> {
     let mut tests = Vec::new();
     for system in &args.systems {
         let words = ["test", system].into_iter().chain(options.iter().map(String::as_str));
-        let parsed =
+        let (parsed, more) =
             TestArgs::parse(words).map_err(|why| HarnessError::new("use the options after `--`", why))?;
         let (on, _) = target_options::resolve_for(parsed.on, system)?;
         let first = parsed.seed.unwrap_or(1);
-        let spec = TestArgs { on, store: args.store.clone(), ..parsed }.spec()?;
+        let spec = more.added_to(TestArgs { on, store: args.store.clone(), ..parsed }.spec()?);
         let run = |seed| TestSpec { seed: Some(seed), ..spec.clone() };
         tests.push((system.clone(), (first..first + u64::from(args.runs)).map(run).collect::<Vec<_>>()));
     }

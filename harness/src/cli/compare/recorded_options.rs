@@ -31,7 +31,7 @@ pub fn default_target(systems: &[String]) -> Target {
 /// workload and the consistency model are left out, because each system can have its own. `None` if this version does not
 /// support an option.
 pub fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<String>> {
-    let mut args =
+    let (mut args, more) =
         TestArgs::parse(["test", "raft"].map(str::to_owned).into_iter().chain(passwords::replace(options)))
             .ok()?;
     if !has_option(options, "--on") {
@@ -49,7 +49,7 @@ pub fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<Str
         ..args
     };
     // Without `test` and the system.
-    Some(passwords::hide(&command::words(&args.outline())[2..]))
+    Some(passwords::hide(&command::words(&more.added_to(args.outline()))[2..]))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ mod one_test;
 mod plan;
 mod results;
 
-use crate::cli::args::{MergeArgs, SweepArgs};
+use crate::cli::args::{MergeArgs, MoreSweepArgs, SweepArgs};
 use crate::cli::exit::Exit;
 use crate::cli::recorded::trust;
 use crate::cli::shrink;
@@ -45,10 +45,10 @@ const SHRINK_TIME: Duration = Duration::from_secs(10);
 
 /// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last one, at best
 /// `Exit::Unknown`. `trusted` is `--trust`.
-pub fn sweep(args: &SweepArgs, trusted: bool) -> Exit {
+pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let confirmed = args.resume.as_ref().map_or(Ok(()), |directory| confirm(directory, trusted));
-    match confirmed.and_then(|()| prepare(args)) {
+    match confirmed.and_then(|()| prepare(args, more)) {
         Ok(sweep) => sweep.run(args).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
@@ -74,7 +74,7 @@ pub fn merge(args: &MergeArgs) -> Exit {
 
 /// Prints the results, also where GitHub Actions shows them.
 fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
-    let page = results::summary(results, smallest) + &detection::table(results);
+    let page = results::summary(results, smallest) + &results::reached(results) + &detection::table(results);
     terminal::print(&page);
     results.iter().for_each(|line| {
         terminal::data(|| {
@@ -157,6 +157,9 @@ fn confirm(sweep: &Path, trusted: bool) -> Result<(), HarnessError> {
     )
 }
 
+/// A combination, and the name of an anomaly.
+type AnomalyOf = (Vec<String>, String);
+
 /// A sweep whose tests may have run in part.
 struct Sweep {
     directory: PathBuf,
@@ -167,10 +170,15 @@ struct Sweep {
     specs: plan::Specs,
     /// The number of anomalies after which a combination is tested with no further seed.
     max_anomalies: u32,
+    /// The lowest seed that has shown each anomaly of each combination with a known bug.
+    first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
 }
 
-fn prepare(args: &SweepArgs) -> Result<Sweep, HarnessError> {
-    let plan = args.resume.as_ref().map_or_else(|| SweepPlan::of(args), |directory| read_plan(directory))?;
+fn prepare(args: &SweepArgs, more: &MoreSweepArgs) -> Result<Sweep, HarnessError> {
+    let plan = args
+        .resume
+        .as_ref()
+        .map_or_else(|| SweepPlan::of(args, more.no_swarm), |directory| read_plan(directory))?;
     let (tests, specs) = (plan.tests()?, plan.combinations(<[String]>::to_vec));
     let directory = match &args.resume {
         Some(directory) => directory.clone(),
@@ -185,7 +193,7 @@ fn prepare(args: &SweepArgs) -> Result<Sweep, HarnessError> {
     let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
     let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
     let left = tests.into_iter().enumerate().filter(is_left).collect();
-    Ok(Sweep { directory, file, left, specs, max_anomalies })
+    Ok(Sweep { directory, file, left, specs, max_anomalies, first_seeds: Mutex::default() })
 }
 
 /// Creates the directory of a sweep that began at this time.
@@ -349,7 +357,16 @@ impl Sweep {
             (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
         let spec =
             TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone()? };
-        let Ended { verdict, reason, error, run, assertions } = one_test::execute(&spec, stop)?;
+        // A swarm finds a known bug again and again, and its files take longer than the run.
+        let is_known = |anomaly: &str| {
+            let mut seeds = self.first_seeds.lock().unwrap_or_else(PoisonError::into_inner);
+            let first =
+                seeds.entry((results::combination(test).to_vec(), anomaly.to_owned())).or_insert(spec.seed);
+            *first = spec.seed.min(*first);
+            spec.swarm && spec.bug.is_some() && *first < spec.seed
+        };
+        let Ended { verdict, reason, error, run, assertions, reach } =
+            one_test::execute(&spec, is_known, stop)?;
         // Advice follows on other lines.
         let error = error.and_then(|error| error.lines().next().map(str::to_owned));
         Ok(TestLine {
@@ -359,6 +376,7 @@ impl Sweep {
             what: if verdict.is_some() { reason } else { error }.unwrap_or_default(),
             run,
             assertions,
+            reach,
             seconds: begun.elapsed().as_secs_f64(),
         })
     }
@@ -481,7 +499,12 @@ mod tests {
             let Subcommand::Sweep(args) = Args::try_parse_from(words).unwrap().command else {
                 unreachable!()
             };
-            prepare(&args).unwrap().left.into_iter().map(|(number, _)| number).collect::<Vec<_>>()
+            prepare(&args, &MoreSweepArgs::default())
+                .unwrap()
+                .left
+                .into_iter()
+                .map(|(number, _)| number)
+                .collect::<Vec<_>>()
         };
         add(0, "valid");
         add(1, "error");
@@ -500,7 +523,7 @@ mod tests {
         let options = "--bug reads-without-quorum -- --time-limit 60s --nemesis-interval 1s";
         let words = words.into_iter().chain(options.split_whitespace());
         let Subcommand::Sweep(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
-        let sweep = prepare(&args).unwrap();
+        let sweep = prepare(&args, &MoreSweepArgs { no_swarm: true }).unwrap();
         let (number, test) = sweep.left[0].clone();
         let line = sweep.test(number, &test, &AtomicBool::new(true)).unwrap();
         assert_eq!((line.verdict.as_str(), line.what.as_str()), ("invalid", "linearizable: stale read"));

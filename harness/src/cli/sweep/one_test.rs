@@ -3,6 +3,7 @@
 //! A simulated test runs in this process and without files first, which takes a fraction of the time. Other tests, and those
 //! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
 
+use crate::check::reach::Reach;
 use crate::cli::terminal::{self, signals};
 use crate::run::{Executor, Simulated, Test, program};
 use crate::spec::{TestSpec, command, passwords};
@@ -31,13 +32,20 @@ pub struct Ended {
     /// Whether each assertion of the service has held.
     #[serde(default)]
     pub assertions: BTreeMap<String, bool>,
+    #[serde(default)]
+    pub reach: Reach,
 }
 
-/// Runs a test whose files are not read yet. Its store is its own, and is deleted if the verdict is valid.
+/// Runs a test whose files are not read yet. Its store is its own, and is deleted if the verdict is valid. A simulated run leaves
+/// no files if `is_known` accepts its anomaly.
 ///
 /// # Errors
 /// If its options are refused, or no process can be started.
-pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
+pub fn execute(
+    spec: &TestSpec,
+    is_known: impl Fn(&str) -> bool,
+    stop: &AtomicBool,
+) -> Result<Ended, HarnessError> {
     let store = &spec.store;
     // An earlier attempt may have been killed.
     let _ = fs::remove_dir_all(store);
@@ -46,8 +54,16 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
     match simulated {
         // No process repeats the test after Ctrl-C, so what it has recorded is kept.
         Some((test, run)) if is_stopped && run.verdict == Verdict::Invalid => return keep(&test, &run),
-        Some((_, run)) if run.has_passed() => return Ok(valid),
+        Some((_, run)) if run.has_passed() => return Ok(Ended { reach: run.reach, ..valid }),
         _ if is_stopped => return Ok(Ended::default()),
+        Some((_, run)) if run.verdict == Verdict::Invalid && run.reason().is_some_and(|it| is_known(&it)) => {
+            return Ok(Ended {
+                verdict: Some(run.verdict),
+                reason: run.reason(),
+                reach: run.reach,
+                ..Ended::default()
+            });
+        }
         _ => {}
     }
     let ended = in_child(spec, stop)?;
@@ -55,7 +71,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
         return Ok(ended);
     }
     let _ = fs::remove_dir_all(store);
-    Ok(Ended { assertions: ended.assertions, ..valid })
+    Ok(Ended { assertions: ended.assertions, reach: ended.reach, ..valid })
 }
 
 /// Runs a test in this process, if it is a simulated one.
@@ -71,7 +87,13 @@ fn keep(test: &Test, simulated: &Simulated) -> Result<Ended, HarnessError> {
         terminal::warn(&error.to_string());
     }
     let (verdict, reason) = (Some(result.verdict()), result.reason());
-    Ok(Ended { verdict, reason, run: Some(result.run_directory.path), ..Ended::default() })
+    Ok(Ended {
+        verdict,
+        reason,
+        run: Some(result.run_directory.path),
+        reach: simulated.reach.clone(),
+        ..Ended::default()
+    })
 }
 
 /// Runs a test in another process, and ends it early when `stop` becomes true.

@@ -57,6 +57,8 @@ pub struct Combination {
     pub options: Vec<String>,
 }
 
+const SWARM: &str = "--swarm";
+
 /// The value of `--bug` that stands for every known bug.
 const ALL_BUGS: &str = "all";
 
@@ -76,7 +78,7 @@ impl SweepPlan {
     ///
     /// # Errors
     /// If the file cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an option.
-    pub fn of(args: &SweepArgs) -> Result<SweepPlan, HarnessError> {
+    pub fn of(args: &SweepArgs, no_swarm: bool) -> Result<SweepPlan, HarnessError> {
         let suite = match &args.suite {
             Some(path) => {
                 let failed =
@@ -87,7 +89,10 @@ impl SweepPlan {
                 suite.tests.iter_mut().for_each(Combination::normalize);
                 suite
             }
-            None => Suite { seeds: args.seeds.clone(), tests: combinations(args)? },
+            None => Suite {
+                seeds: args.seeds.clone(),
+                tests: combinations(args, &options(&args.options, no_swarm)?)?,
+            },
         };
         let shard = args.shard.as_deref().map(|text| shard(text, |name| env::var(name).ok())).transpose();
         let shard = shard.map_err(|why| HarnessError::new("use --shard", why))?.unwrap_or((0, 1));
@@ -152,14 +157,30 @@ impl SweepPlan {
     }
 }
 
+/// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.
+fn options(given: &[String], no_swarm: bool) -> Result<Vec<String>, HarnessError> {
+    let has = |flag: &str| given.iter().any(|option| option.split('=').next() == Some(flag));
+    if no_swarm && has(SWARM) {
+        return Err(HarnessError::new(
+            "use --no-swarm",
+            "the options of the tests have --swarm; remove one of them",
+        ));
+    }
+    let is_chosen = no_swarm
+        || [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations"]
+            .into_iter()
+            .any(has);
+    Ok((!is_chosen).then(|| SWARM.to_owned()).into_iter().chain(given.iter().cloned()).collect())
+}
+
 /// Returns the combinations that the command line asks for. Without systems, each bug is tested in the first protocol that
 /// can have it.
-fn combinations(args: &SweepArgs) -> Result<Vec<Combination>, HarnessError> {
+fn combinations(args: &SweepArgs, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
     let of_system = |system: &str, bugs: Vec<String>| Combination {
         systems: vec![system.to_owned()],
         workloads: args.workload.clone(),
         bugs,
-        options: args.options.clone(),
+        options: options.to_vec(),
     };
     let all = args.bug.iter().any(|name| name == ALL_BUGS);
     if !args.systems.is_empty() && !all {

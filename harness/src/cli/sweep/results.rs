@@ -1,5 +1,6 @@
 //! The results of a sweep: one line for each test that ended, and a summary of the anomalies by kind.
 
+use crate::check::reach::Reach;
 use crate::cli::exit::Exit;
 use crate::spec::command;
 use cluster::HarnessError;
@@ -27,6 +28,9 @@ pub struct TestLine {
     /// Whether each assertion of the service has held in this test.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub assertions: BTreeMap<String, bool>,
+    /// Which faults and events the test has reached.
+    #[serde(default, skip_serializing_if = "Reach::is_empty")]
+    pub reach: Reach,
     /// How long the test took, in seconds.
     pub seconds: f64,
 }
@@ -58,7 +62,16 @@ impl TestLine {
     #[cfg(test)]
     pub fn of(test: Vec<String>, verdict: &str, what: &str) -> TestLine {
         let (subject, verdict, what) = (Subject::of_arguments(&test), verdict.to_owned(), what.to_owned());
-        TestLine { test, subject, verdict, what, run: None, assertions: BTreeMap::new(), seconds: 0.1 }
+        TestLine {
+            test,
+            subject,
+            verdict,
+            what,
+            run: None,
+            assertions: BTreeMap::new(),
+            reach: Reach::default(),
+            seconds: 0.1,
+        }
     }
 
     /// Returns the exit code for the test.
@@ -252,7 +265,7 @@ pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
         .into_iter()
         .map(|((verdict, what), mut lines)| {
             // Threads finish in any order.
-            lines.sort_by(|a, b| (a.test.len(), &a.test).cmp(&(b.test.len(), &b.test)));
+            lines.sort_by_key(|line| (line.test.len(), combination(&line.test), line.subject.seed));
             (format!("{verdict}  {what}"), lines)
         })
         .collect();
@@ -288,6 +301,22 @@ pub fn summary(results: &[TestLine], smallest: &BTreeMap<String, String>) -> Str
         }
         if let Some(smallest) = smallest.get(&name) {
             let _ = writeln!(page, "  smallest:   {smallest}");
+        }
+    }
+    page
+}
+
+/// Returns what the tests of each system have reached together, as text. Those with a known bug do not count.
+pub fn reached(results: &[TestLine]) -> String {
+    let mut systems: BTreeMap<&str, Reach> = BTreeMap::new();
+    for line in results.iter().filter(|line| line.subject.bug.is_none() && !line.reach.is_empty()) {
+        systems.entry(&line.subject.system).or_default().add(&line.reach);
+    }
+    let mut page = String::new();
+    for (system, reach) in systems {
+        let _ = writeln!(page, "\nreached in {system}:");
+        for (label, text) in reach.rows() {
+            let _ = writeln!(page, "  {:11} {text}", label + ":");
         }
     }
     page

@@ -1,0 +1,216 @@
+//! What runs have reached: which faults met which nodes and events, and what happened in the cluster.
+//!
+//! A valid verdict says nothing about situations that never arose. A sweep adds up the counts of its runs and names those.
+
+use cluster::Roles;
+use history::{Event, Fault, History, Injection, NodeId, Time};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const LEADER_CHANGES: &str = "changes of leader";
+const SEVERAL_LEADERS: &str = "several leaders at once";
+const LATE_ANSWERS: &str = "late answers";
+
+/// The counts of one run or of many. A count of zero stands for something that could have happened.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Reach {
+    /// For each fault as `--nemesis` calls it, how often it took effect on leaders, followers and each role, and at each event.
+    pub faults: BTreeMap<String, BTreeMap<String, u64>>,
+    /// How often other things happened, such as changes of leader.
+    pub events: BTreeMap<String, u64>,
+}
+
+/// What is known of a run besides its history.
+pub struct Setting<'s> {
+    /// The names of the planned faults.
+    pub planned: Vec<String>,
+    pub roles: &'s Roles,
+    /// Each change of the nodes that report to be leader, with its time.
+    pub leaders: &'s [(Time, Vec<NodeId>)],
+    pub nodes: u16,
+    /// The timeout of operations, if they stay open after it.
+    pub late_after: Option<Duration>,
+}
+
+impl Reach {
+    /// Counts what one run has reached.
+    pub fn of(history: &History, setting: &Setting<'_>) -> Reach {
+        let Setting { roles, leaders, nodes, .. } = *setting;
+        // In a protocol without a leader, every node reports to be one, also when all faults are repaired.
+        let has_leader = leaders
+            .iter()
+            .rfind(|(_, all)| !all.is_empty())
+            .is_some_and(|(_, all)| all.len() == 1 && nodes > 1);
+        let mut possible: Vec<&str> = roles.iter().map(|(role, _)| role).collect();
+        possible.extend(["leader", "follower"].into_iter().filter(|_| has_leader));
+        possible.extend(possible.is_empty().then_some("node"));
+        let none: BTreeMap<String, u64> = possible.iter().map(|name| ((*name).to_owned(), 0)).collect();
+        let mut reach = Reach {
+            faults: setting.planned.iter().map(|name| (name.clone(), none.clone())).collect(),
+            ..Reach::default()
+        };
+        let (mut noticed, mut begun) = (None, Vec::new());
+        for entry in history.entries() {
+            match &entry.event {
+                Event::Noticed { moment, .. } => noticed = Some(format!("@{}", moment.name())),
+                Event::Inject(fault) if !fault.is_repair() => begun.push((fault, entry.time, noticed.take())),
+                Event::Injected { fault, result } => {
+                    let Some(place) = begun.iter().position(|(other, ..)| *other == fault) else {
+                        noticed = None;
+                        continue;
+                    };
+                    let (_, time, moment) = begun.remove(place);
+                    let before = leaders.partition_point(|(since, _)| *since < time).checked_sub(1);
+                    let is_leader = |node: &NodeId| before.is_some_and(|at| leaders[at].1.contains(node));
+                    let kind = |node| {
+                        if !has_leader {
+                            "node"
+                        } else if is_leader(node) {
+                            "leader"
+                        } else {
+                            "follower"
+                        }
+                    };
+                    let victims = victims(fault, nodes);
+                    let met = victims.iter().flat_map(|node| [Some(kind(node)), roles.of(*node)]).flatten();
+                    let met: BTreeSet<&str> =
+                        met.filter(|name| possible.contains(name)).chain(moment.as_deref()).collect();
+                    let counts = reach.faults.entry(fault.label().to_owned()).or_insert_with(|| none.clone());
+                    for name in met.into_iter().filter(|_| matches!(**result, Injection::Installed(_))) {
+                        *counts.entry(name.to_owned()).or_default() += 1;
+                    }
+                }
+                _ => {}
+            }
+        }
+        if has_leader {
+            let new =
+                leaders.windows(2).flat_map(|pair| pair[1].1.iter().filter(|node| !pair[0].1.contains(node)));
+            let mut in_turn: Vec<&NodeId> = leaders[0].1.iter().chain(new).collect();
+            in_turn.dedup();
+            reach.events.insert(LEADER_CHANGES.to_owned(), in_turn.len() as u64 - 1);
+            reach.events.insert(
+                SEVERAL_LEADERS.to_owned(),
+                leaders.iter().filter(|(_, all)| all.len() > 1).count() as u64,
+            );
+        }
+        if let Some(timeout) = setting.late_after {
+            let time = |index: usize| history.entries()[index].time;
+            let answered = history.ops().filter(|op| !op.outcome.is_unknown());
+            let late = answered
+                .filter(|op| op.completed.is_some_and(|end| time(end).since(time(op.invoked)) > timeout));
+            reach.events.insert(LATE_ANSWERS.to_owned(), late.count() as u64);
+        }
+        reach
+    }
+
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: &Reach) {
+        let add = |sum: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>| {
+            counts.iter().for_each(|(name, count)| *sum.entry(name.clone()).or_default() += count);
+        };
+        add(&mut self.events, &other.events);
+        other
+            .faults
+            .iter()
+            .for_each(|(fault, counts)| add(self.faults.entry(fault.clone()).or_default(), counts));
+    }
+
+    /// Returns whether nothing was counted, as in the results of older versions.
+    pub fn is_empty(&self) -> bool {
+        *self == Reach::default()
+    }
+
+    /// Returns a label and a text for each fault, for the other events, and for what never happened.
+    pub fn rows(&self) -> Vec<(String, String)> {
+        let mut never = Vec::new();
+        let mut listed = |counts: &BTreeMap<String, u64>, prefix: &str| {
+            let (none, some): (Vec<_>, Vec<_>) = counts.iter().partition(|(_, count)| **count == 0);
+            never.extend(none.iter().map(|(name, _)| format!("{prefix}{name}")));
+            let mut some: Vec<String> = some.iter().map(|(name, count)| format!("{name} {count}")).collect();
+            some.sort_by_key(|text| text.starts_with('@'));
+            some.join(", ")
+        };
+        let mut rows: Vec<(String, String)> = self
+            .faults
+            .iter()
+            .map(|(fault, counts)| (fault.clone(), listed(counts, &format!("{fault} of a "))))
+            .collect();
+        rows.push(("events".to_owned(), listed(&self.events, "")));
+        rows.push(("never".to_owned(), never.join(", ")));
+        rows.retain(|(_, text)| !text.is_empty());
+        rows
+    }
+}
+
+/// Returns the nodes that a fault hits. A partition hits those that cannot exchange messages with a majority, if there are any.
+fn victims(fault: &Fault, nodes: u16) -> Vec<NodeId> {
+    let (all, Fault::Cut { links, .. }) = (fault.victims(), fault) else { return fault.victims() };
+    let is_cut_off = |node: &NodeId| {
+        let ends = links
+            .iter()
+            .filter(|link| link.from == *node || link.to == *node)
+            .flat_map(|link| [link.from, link.to]);
+        2 * (ends.collect::<BTreeSet<_>>().len() - 1) >= usize::from(nodes)
+    };
+    Some(all.iter().copied().filter(is_cut_off).collect::<Vec<_>>())
+        .filter(|some| !some.is_empty())
+        .unwrap_or(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{AwaitedEvent, Evidence, Link};
+
+    #[test]
+    fn faults_count_for_the_nodes_that_they_met_and_the_rest_is_named() {
+        let ([n1, n2, n3], mut history) = ([1, 2, 3].map(NodeId), History::new());
+        let isolated = [(n2, n1), (n2, n3)].map(|(from, to)| Link { from, to }).to_vec();
+        let installed = Injection::Installed(Evidence(String::new()));
+        let steps = [
+            (Fault::Kill { nodes: vec![n1] }, None, installed.clone()),
+            (
+                Fault::Cut { shape: "mute".to_owned(), links: isolated },
+                Some(AwaitedEvent::NewLeader),
+                installed.clone(),
+            ),
+            (Fault::Kill { nodes: vec![n1] }, None, installed),
+            (Fault::Pause { nodes: vec![n2] }, None, Injection::Skipped(String::new())),
+        ];
+        for (second, (fault, moment, result)) in (1..).zip(steps) {
+            let noticed = moment.map(|moment| Event::Noticed { moment, node: n2 });
+            let (fault, result) = (Box::new(fault), Box::new(result));
+            let events =
+                noticed.into_iter().chain([Event::Inject(fault.clone()), Event::Injected { fault, result }]);
+            for (step, event) in (0..).zip(events) {
+                history.push(Time::from_millis(1000 * second + step), event).unwrap();
+            }
+        }
+        let leaders =
+            [(Time::ZERO, vec![n1]), (Time::from_millis(1100), vec![]), (Time::from_millis(1500), vec![n2])];
+        let setting = Setting {
+            planned: Vec::new(),
+            roles: &Roles::default(),
+            leaders: &leaders,
+            nodes: 3,
+            late_after: None,
+        };
+        let mut reach = Reach::of(&history, &setting);
+        reach.add(&reach.clone());
+        let rows: Vec<String> = reach.rows().iter().map(|(label, text)| format!("{label}: {text}")).collect();
+        let never =
+            "never: partition of a follower, pause of a follower, pause of a leader, several leaders at once";
+        assert_eq!(
+            rows,
+            [
+                "kill: follower 2, leader 2",
+                "partition: leader 2, @new-leader 2",
+                "events: changes of leader 2",
+                never
+            ]
+        );
+    }
+}

@@ -1,0 +1,54 @@
+//! Calls that stay open after their timeout: `--late-answers`.
+//!
+//! At the timeout, the client goes on as a new process, and generators learn that the outcome is unknown. The history records no
+//! completion then, but the answer if one still comes. So it has more known outcomes, and clients do not wait for them.
+
+use history::{CallKind, ProcessId, Time};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The open calls of a run that may be answered late.
+#[derive(Debug, Default)]
+pub struct LateCalls {
+    /// How long a call stays open after its timeout.
+    pub patience: Duration,
+    /// When the calls time out for which their clients still wait.
+    timeouts: BTreeMap<ProcessId, Time>,
+    /// The calls that have timed out.
+    overdue: BTreeMap<ProcessId, CallKind>,
+}
+
+impl LateCalls {
+    pub fn new(patience: Duration) -> LateCalls {
+        LateCalls { patience, ..LateCalls::default() }
+    }
+
+    /// Notes that the call of `process` times out at `timeout`.
+    pub fn begin(&mut self, process: ProcessId, timeout: Time) {
+        if !self.patience.is_zero() {
+            self.timeouts.insert(process, timeout);
+        }
+    }
+
+    /// Returns the next timeout, with the client that waits until then.
+    pub fn next_timeout(&self) -> Option<(Time, ProcessId)> {
+        self.timeouts.iter().map(|(process, time)| (*time, *process)).min()
+    }
+
+    /// Notes that `process` no longer waits for its call.
+    pub fn time_out(&mut self, process: ProcessId, kind: CallKind) {
+        self.timeouts.remove(&process);
+        self.overdue.insert(process, kind);
+    }
+
+    /// Notes that the call of `process` has completed. Returns its kind if it had timed out.
+    pub fn complete(&mut self, process: ProcessId) -> Option<CallKind> {
+        self.timeouts.remove(&process);
+        self.overdue.remove(&process)
+    }
+
+    /// Returns whether no such call is open.
+    pub fn is_empty(&self) -> bool {
+        self.timeouts.is_empty() && self.overdue.is_empty()
+    }
+}

@@ -1,0 +1,82 @@
+//! Lets the faults of a plan follow the pace of the system: `--nemesis …,paced`.
+//!
+//! A system that takes longer to elect a leader than faults take to follow each other serves no client, and so shows no anomaly. Here
+//! each step waits until the system has recovered from the one before: until it has acknowledged a write that was sent after it.
+
+use history::{Event, ProcessId, Time};
+use nemesis::PlanExecutor;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a step is postponed at a time.
+const STEP: Duration = Duration::from_millis(50);
+
+/// How long a repair waits until a recovery under a fault has been measured.
+const FIRST_LIMIT: Duration = Duration::from_secs(5);
+
+/// The recovery of a system from the last fault or repair.
+#[derive(Debug)]
+pub struct Pace {
+    /// How long a fault waits at most.
+    limit: Duration,
+    /// The time of the last fault or repair, unless the system has recovered from it.
+    changed: Option<Time>,
+    /// Whether that was a fault.
+    is_fault: bool,
+    /// The clients with a call since then that shows a recovery if it succeeds.
+    callers: BTreeSet<ProcessId>,
+    /// Whether clients have made any call, and any write. A node without a leader may serve reads, so they count only without writes.
+    has_calls: bool,
+    has_writes: bool,
+    /// The longest time that the system took to recover while a fault was in force, as by an election.
+    longest: Duration,
+}
+
+impl Pace {
+    /// Creates the pace of a run in which a fault waits at most for `limit`.
+    pub fn new(limit: Duration) -> Pace {
+        let (callers, longest) = (BTreeSet::new(), Duration::ZERO);
+        Pace { limit, changed: None, is_fault: false, callers, has_calls: false, has_writes: false, longest }
+    }
+
+    /// Follows an event of the run.
+    pub fn observe(&mut self, now: Time, event: &Event) {
+        match event {
+            Event::Inject(fault) => {
+                (self.changed, self.is_fault) = (Some(now), !fault.is_repair());
+                self.callers.clear();
+            }
+            Event::Invoke { process, call, .. } => {
+                (self.has_calls, self.has_writes) = (true, self.has_writes || !call.is_read());
+                if self.changed.is_some() && call.is_read() != self.has_writes {
+                    self.callers.insert(*process);
+                }
+            }
+            Event::Complete { process, outcome } if self.callers.remove(process) && outcome.is_ok() => {
+                let took = self.changed.take().filter(|_| self.is_fault).map(|changed| now.since(changed));
+                self.longest = self.longest.max(took.unwrap_or_default());
+            }
+            _ => {}
+        }
+    }
+
+    /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing leader shows that.
+    pub fn hold(&self, executor: &mut PlanExecutor, now: Time, is_leaderless: bool) {
+        let Some((step, changed)) = executor.next_step().filter(|step| step.at <= now).zip(self.changed)
+        else {
+            return;
+        };
+        let waited = now.since(changed);
+        let limit = match (step.intent.is_repair(), self.is_fault) {
+            // The system may not recover at all under this fault. A short recovery was no election.
+            (true, true) if self.longest < 2 * STEP => FIRST_LIMIT,
+            (true, true) => 2 * self.longest,
+            (false, false) => self.limit,
+            // They belong together.
+            _ => Duration::ZERO,
+        };
+        if waited < limit.min(self.limit) && (self.has_calls || is_leaderless) {
+            executor.postpone(now.since(step.at) + STEP);
+        }
+    }
+}

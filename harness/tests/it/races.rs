@@ -1,0 +1,193 @@
+//! What makes a swarm harsh: late answers, flapping links, streaks, paced and last faults, and the settings of protocols.
+
+use crate::test_program::{json_file, latest_digest, run};
+use history::{Event, Fault, FaultKind, History, Phase, Time};
+use std::collections::BTreeSet;
+use std::fs;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use tempfile::TempDir;
+use tribunal::spec::Setting;
+use tribunal::{Faults, Target, Test, TestSpec};
+
+/// Returns the history of a valid run of three Raft nodes.
+fn simulated(faults: &str, change: impl FnOnce(&mut TestSpec)) -> History {
+    let mut spec = TestSpec::new("raft");
+    (spec.on, spec.nodes, spec.seed, spec.rate) = (Target::sim(), Some(3), Some(1), 30.0);
+    (spec.faults, spec.time_limit) = (Faults::List(faults.to_owned()), Duration::from_secs(12));
+    spec.nemesis_interval = Some(Duration::from_secs(1));
+    change(&mut spec);
+    let run = Test::from(spec).simulate(&AtomicBool::new(false)).expect("the test is valid");
+    assert_eq!(run.reason(), None);
+    run.history
+}
+
+/// Returns the faults of a history without the repairs.
+fn faults(history: &History) -> Vec<(Time, &Fault)> {
+    let injected = history.entries().iter().filter_map(|entry| match &entry.event {
+        Event::Inject(fault) if !fault.is_repair() => Some((entry.time, &**fault)),
+        _ => None,
+    });
+    injected.collect()
+}
+
+#[test]
+fn a_late_answer_is_recorded_while_its_client_goes_on() {
+    let with = |late: u64| {
+        simulated("pause:all", |spec| {
+            spec.concurrency = Some("2".to_owned());
+            (spec.timeout, spec.late_answers) =
+                (Some(Duration::from_millis(100)), Some(Duration::from_secs(late)));
+        })
+    };
+    let unknown = |history: &History| history.ops().filter(|op| op.outcome.is_unknown()).count();
+    let (without, late) = (with(0), with(5));
+    assert!(
+        unknown(&without) > 100 && unknown(&late) < unknown(&without) / 4,
+        "{} {}",
+        unknown(&without),
+        unknown(&late)
+    );
+    let (mut open, mut most) = (0, 0);
+    for entry in late.entries() {
+        match entry.event {
+            Event::Invoke { .. } => open += 1,
+            Event::Complete { .. } => open -= 1,
+            Event::Phase(Phase::Final) => assert_eq!(open, 0, "the final reads come after all answers"),
+            _ => {}
+        }
+        most = most.max(open);
+    }
+    assert!(most > 10, "two clients had at most {most} open calls");
+}
+
+#[test]
+fn links_flap_in_one_direction_and_the_plan_repeats_it() {
+    let history = simulated("partition:flap=100ms", |_| {});
+    let cuts = faults(&history).into_iter().map(|(_, fault)| match fault {
+        Fault::Cut { links, .. } => links.clone(),
+        other => panic!("{other}"),
+    });
+    let cuts: BTreeSet<_> = cuts.collect();
+    assert!(
+        cuts.len() > 15 && cuts.iter().any(|links| links.len() == 1) && !cuts.contains(&Vec::new()),
+        "{cuts:?}"
+    );
+
+    let store = TempDir::new().unwrap();
+    let digest = |options: &[&str]| {
+        let test = "test raft --on sim --seed 1 --rate 30 --time-limit 3s".split(' ');
+        let ended = run(&test.chain(options.iter().copied()).collect::<Vec<_>>(), store.path());
+        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        latest_digest(store.path())
+    };
+    let (listed, plan, file) =
+        (digest(&["--nemesis", "partition:flap=100ms"]), store.path().join("p"), store.path().join("n"));
+    fs::copy(store.path().join("latest/plan.json"), &plan).unwrap();
+    assert_eq!(json_file(&plan)[0][1]["flap"]["every_ms"], 100);
+    assert_eq!(digest(&["--plan", plan.to_str().unwrap()]), listed);
+    fs::write(&file, "[[fault]]\nkind = 'partition'\nhow = 'flap'\nevery_ms = 100").unwrap();
+    assert_eq!(digest(&["--nemesis-file", file.to_str().unwrap()]), listed);
+}
+
+#[test]
+fn a_streak_repeats_a_fault() {
+    let longest = |list| {
+        let history = simulated(list, |spec| spec.nemesis_interval = Some(Duration::from_millis(200)));
+        faults(&history).chunk_by(|a, b| a.1.kind() == b.1.kind()).map(<[_]>::len).max()
+    };
+    assert!(longest("pause:one,clock:drift=5") <= Some(2));
+    assert!(longest("pause:one,clock:drift=5,streaks") >= Some(4));
+}
+
+#[test]
+fn paced_faults_wait_for_a_system_that_is_slow_to_elect() {
+    let successes = |list| {
+        let history = simulated(list, |spec| {
+            spec.set.push(Setting::new("election_timeout=1200ms"));
+            spec.nemesis_interval = Some(Duration::from_millis(200));
+            spec.time_limit = Duration::from_secs(30);
+        });
+        let (times, ops) = (faults(&history), history.ops().filter(|op| op.outcome.is_ok()));
+        let periods =
+            ops.map(|op| times.partition_point(|(time, _)| *time < history.entries()[op.invoked].time));
+        (periods.collect::<BTreeSet<_>>().len(), times.len())
+    };
+    let (served, faults) = successes("kill:primaries,kill:majority,paced");
+    assert!(faults > 3 && served >= faults, "{served} of {faults}");
+    let (served, faults) = successes("kill:primaries,kill:majority");
+    assert!(served < faults / 4, "{served} of {faults}");
+}
+
+#[test]
+fn a_last_fault_comes_once_after_all_others() {
+    let history = simulated("pause,kill:all@end", |_| {});
+    let all = faults(&history);
+    let ((time, last), others) = all.split_last().unwrap();
+    assert!(
+        matches!(last, Fault::Kill { nodes } if nodes.len() == 3) && *time > Time::from_secs(11),
+        "{last}"
+    );
+    assert!(others.len() > 3 && others.iter().all(|(_, fault)| fault.kind() == FaultKind::Pause));
+}
+
+#[test]
+fn the_printed_command_of_a_swarm_repeats_its_run() {
+    let (store, mut all) = (TempDir::new().unwrap(), String::new());
+    for seed in 1..=12 {
+        let words = format!("test raft --on sim --swarm --rate 30 --time-limit 2s --seed {seed}");
+        run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        let (digest, test) = (latest_digest(store.path()), json_file(&store.path().join("latest/test.json")));
+        let words = test["again"].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
+        let words: Vec<&str> = words.take_while(|word| *word != "--store").collect();
+        run(&words, store.path());
+        assert_eq!(latest_digest(store.path()), digest, "{words:?}");
+        all += &words.join(" ");
+    }
+    for word in
+        ["flap=", "streaks", "@end", "election_timeout", "stragglers", "late_duplicates", "--late-answers"]
+    {
+        assert!(all.contains(word), "{word}: {all}");
+    }
+}
+
+#[test]
+fn a_sweep_swarms_unless_its_options_say_what_to_run() {
+    for (options, is_swarm) in [("--", true), ("--no-swarm --", false), ("-- --nemesis kill", false)] {
+        let store = TempDir::new().unwrap();
+        let words = format!("sweep raft --seeds 1 --json {options} --time-limit 2s --rate 30");
+        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        assert_eq!(ended.out.contains("\"--swarm\""), is_swarm, "{}", ended.transcript());
+        assert!(ended.out.contains("changes of leader"), "{}", ended.transcript());
+    }
+}
+
+#[test]
+fn a_node_that_is_shutting_down_counts_as_one_that_has_lost_its_state() {
+    let store = TempDir::new().unwrap();
+    let options = "--set election_timeout=30ms --set late_duplicates=200 --on sim --seed 2 --workload consensus --nodes 5 \
+        --nemesis-interval 30ms --timeout 60ms --late-answers 3s --snapshot-every 10 --time-limit 6s \
+        --nemesis partition@new-leader,kill:terminate:one,pause,packets:hold=crash,together";
+    let ended =
+        run(&["test", "viewstamped"].into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store.path());
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+}
+
+#[test]
+fn mistakes_are_refused_with_a_remedy() {
+    let store = TempDir::new().unwrap();
+    for (options, remedy) in [
+        ("--on sim --set election=1s", "election_timeout, stragglers"),
+        ("--on sim --set election_timeout=1ms", "6ms to 10s"),
+        ("--on sim --set stragglers=0.1", "thousandths"),
+        ("--on local --set stragglers=1", "--on sim"),
+        ("--on sim --nemesis partition:flap:one", "all links"),
+        ("--on sim --nemesis partition:flap=0s", "1ms to 10s"),
+        ("--on sim --nemesis clock:drift=1", "such as 0.2"),
+        ("--on sim --nemesis kil@end", "unknown kind"),
+    ] {
+        let ended =
+            run(&["test", "raft"].into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store.path());
+        assert!(ended.code == Some(254) && ended.err.contains(remedy), "{options}: {}", ended.transcript());
+    }
+}

@@ -1,0 +1,94 @@
+//! The section `[swarm]` of a definition: the values of its settings from which `--swarm` draws.
+
+use crate::Definition;
+use history::Rng;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use toml::Value;
+
+/// The values that a setting may have in a run with `--swarm`.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(try_from = "Value")]
+#[non_exhaustive]
+pub enum SettingRange {
+    /// One of these.
+    Choices(Vec<Value>),
+    /// A whole number from the first to the second.
+    Numbers(u64, u64),
+}
+
+impl TryFrom<Value> for SettingRange {
+    type Error = &'static str;
+
+    fn try_from(value: Value) -> Result<SettingRange, &'static str> {
+        let end = |key| u64::try_from(value.get(key)?.as_integer()?).ok();
+        match (&value, end("from").zip(end("to"))) {
+            (Value::Array(choices), _) if !choices.is_empty() => Ok(SettingRange::Choices(choices.clone())),
+            (Value::Table(keys), Some((low, high))) if keys.len() == 2 && low <= high => {
+                Ok(SettingRange::Numbers(low, high))
+            }
+            _ => Err(
+                "write choices, such as [\"always\", \"never\"], or ascending whole numbers from 0 on, such as { from = 10, to = 5000 }",
+            ),
+        }
+    }
+}
+
+impl SettingRange {
+    /// Draws a value, as `--set` accepts it. Bugs are at the extremes, so each end of a range has a third of the runs. Between them,
+    /// each power of two is as likely as the others.
+    pub fn draw(&self, rng: &mut Rng) -> String {
+        match *self {
+            SettingRange::Choices(ref choices) => rng.pick(choices).map(Value::to_string).unwrap_or_default(),
+            SettingRange::Numbers(low, high) => {
+                let power = 1 << rng.between(low.max(1).ilog2().into(), high.max(1).ilog2().into());
+                let inner = rng.between(power, 2 * power - 1).clamp(low, high);
+                [low, high, inner][rng.below(3) as usize].to_string()
+            }
+        }
+    }
+}
+
+/// Checks that the definition has all settings for which there are ranges.
+pub(crate) fn check(ranges: &BTreeMap<String, SettingRange>, definition: &Definition) -> Result<(), String> {
+    match ranges.keys().find(|name| !definition.settings.contains_key(*name)) {
+        Some(name) => {
+            Err(format!("[swarm] has {name:?}, which is no setting: give it a default in [settings]"))
+        }
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    fn drawn(range: &str) -> Result<BTreeSet<String>, String> {
+        let text =
+            format!("name = 'a'\nsettings.v = 1\nswarm.{range}\n[[process]]\nname = 'a'\nstart = ['a']\n");
+        let range = Definition::parse(&text, None)?.application().swarm["v"].clone();
+        Ok((0..500).map(|seed| range.draw(&mut Rng::new(seed))).collect())
+    }
+
+    #[test]
+    fn every_value_of_a_range_is_drawn_and_no_other() {
+        assert_eq!(drawn("v = { from = 0, to = 9 }"), Ok((0..=9).map(|it| it.to_string()).collect()));
+        assert_eq!(drawn("v = [true, 'a b']"), Ok(["true", "\"a b\""].map(str::to_owned).into()));
+        assert!(drawn("v = { from = 1, to = 9223372036854775807 }").unwrap().len() > 100);
+    }
+
+    #[test]
+    fn mistakes_are_refused_with_a_remedy() {
+        for range in [
+            "v = []",
+            "v = 3",
+            "v = { from = 2, to = 1 }",
+            "v = { from = -1, to = 1 }",
+            "v = { from = 1, to = 2, by = 1 }",
+        ] {
+            assert!(drawn(range).unwrap_err().contains("write choices"), "{range}");
+        }
+        assert!(drawn("w = [1]").unwrap_err().contains("give it a default"));
+    }
+}
