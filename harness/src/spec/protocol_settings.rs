@@ -10,7 +10,7 @@ use systems::SystemSpec;
 /// The names of all settings. All but the first need the simulator.
 const NAMES: [&str; 3] = ["election_timeout", "stragglers", "late_duplicates"];
 
-/// The settings of a protocol; docs/reference/protocols.md explains them.
+/// The settings of a protocol; docs/guides/simulator.md explains them.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ProtocolSettings {
     pub timing: Timing,
