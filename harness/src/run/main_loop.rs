@@ -526,7 +526,8 @@ impl<'r, W: Write> Run<'r, W> {
             let outcome = Outcome::Unknown(UnknownReason::Timeout);
             let kind = self.free_worker(process, &outcome)?;
             self.late.time_out(process, kind);
-            self.inform_generators(&Event::Complete { process, outcome });
+            // The generator of the final phase begins after the last answer, and observes that.
+            self.workload.main.observe(&Event::Complete { process, outcome });
         }
         Ok(())
     }
@@ -582,6 +583,7 @@ impl<'r, W: Write> Run<'r, W> {
             return self.record(event);
         }
         self.cluster.retire(process);
+        self.workload.finale.observe(&event);
         self.write(event)
     }
 
@@ -649,13 +651,9 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn record(&mut self, event: Event) -> Result<(), HarnessError> {
-        self.inform_generators(&event);
+        self.workload.main.observe(&event);
+        self.workload.finale.observe(&event);
         self.write(event)
-    }
-
-    fn inform_generators(&mut self, event: &Event) {
-        self.workload.main.observe(event);
-        self.workload.finale.observe(event);
     }
 
     /// Records an event without passing it to the generators.

@@ -371,6 +371,19 @@ fn nemesis_spec(
     if !last.is_empty() {
         style.last = parsed(&last)?;
     }
+    if let Some(fault) = style.last.iter().find(|fault| fault.when.is_some()) {
+        let why = format!("{fault} waits for an event, so it cannot come @end too; remove one of the two");
+        return Err(HarnessError::new("use --nemesis", why));
+    }
+    if let Some(word) = style.items().first().filter(|_| list.is_empty() && style.last.is_empty()) {
+        let why = format!("{word} only orders faults; name some, as in all,{word} or kill,partition,{word}");
+        return Err(HarnessError::new("use --nemesis", why));
+    }
+    if style.rounds && (style.together || style.streaks) {
+        let why =
+            "together and streaks have no effect with rounds, in which all faults come together; remove them";
+        return Err(HarnessError::new("use --nemesis", why));
+    }
     let spec = match &args.faults {
         Faults::File { file, text } => NemesisSpec::read(text, interval)
             .map_err(|error| HarnessError::new(format!("use the nemesis file {}", file.display()), error))?,

@@ -26,6 +26,7 @@ impl ProtocolSettings {
         let mut settings = ProtocolSettings::default();
         for Setting(text) in spec.set.iter().filter(|_| matches!(system, SystemSpec::Protocol(_))) {
             let (name, value) = text.split_once('=').unwrap_or((text, ""));
+            let name = &history::typed::name(name).replace('-', "_");
             let refused = |why| HarnessError::new(format!("set {name}"), why);
             settings.set(name, value.trim()).map_err(refused)?;
             if name != NAMES[0] && !spec.on.is_sim() {

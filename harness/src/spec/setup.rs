@@ -16,6 +16,9 @@ use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 /// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can extend the main phase.
 const RESERVE: Duration = Duration::from_secs(3600);
 
+/// The largest value of `--late-answers`.
+const LATEST_ANSWER: Duration = Duration::from_secs(600);
+
 /// Returns the settings of the workload of a test.
 pub fn settings(args: &TestSpec, system: &SystemSpec) -> Settings {
     Settings {
@@ -326,6 +329,10 @@ pub fn check_numbers(args: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
     }
     if args.timeout().is_zero() {
         return Err(invalid_flag("--timeout", "0s", "the timeout must be longer than 0s"));
+    }
+    if let Some(late) = args.late_answers.filter(|late| *late > LATEST_ANSWER) {
+        let why = "the final reads wait for late answers, so use at most 10m";
+        return Err(invalid_flag("--late-answers", format!("{}s", late.as_secs()), why));
     }
     let snapshot_every = if let Target::Sim(options) = args.on { options.snapshot_every } else { None };
     let (least, most) = args.txn_length.map(|TxnLength(least, most)| (least, most)).unzip();

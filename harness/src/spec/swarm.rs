@@ -20,11 +20,17 @@ const LENGTHS: [Option<TxnLength>; 5] =
     [None, None, Some(TxnLength(1, 1)), Some(TxnLength(2, 4)), Some(TxnLength(4, 8))];
 const LEASES_MS: [Option<u64>; 5] = [None, None, Some(100), Some(1_500), Some(0)];
 const SNAPSHOTS: [Option<u64>; 4] = [None, None, Some(150), Some(10)];
+/// Those of runs with a short election timeout, in which a leader commits only a few entries.
+const SNAPSHOTS_IN_STORMS: [Option<u64>; 5] = [None, Some(40), Some(10), Some(3), Some(1)];
+/// The calls on a group of `multi-register` with late answers. Timeouts do not replace a group, and all its calls may be open at once.
+const CALLS_OF_GROUP: u32 = 12;
+/// The workloads that show most: a single lost or reordered write, a stale read, or a transaction with two outcomes.
+const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
 /// The settings of protocols; an empty value leaves the default.
 const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
-    ("election_timeout", &["", "", "30ms", "30ms", "60ms"]),
-    ("stragglers", &["", "", "10", "100"]),
-    ("late_duplicates", &["", "", "20", "200"]),
+    ("election_timeout", &["", "", "20ms", "40ms", "80ms"]),
+    ("stragglers", &["", "10", "100", "200"]),
+    ("late_duplicates", &["", "", "20", "500"]),
 ];
 /// A busy machine would miss shorter timeouts.
 const REAL_SETTINGS: [(&str, &[&str]); 1] = [("election_timeout", &["", "120ms"])];
@@ -41,8 +47,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let built_in = workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name);
     let documented: Vec<&str> = built_in.chain(rules.workloads.keys().map(String::as_str)).collect();
     // Every value is drawn in any case, so that a given option does not change the others.
-    // The workloads take turns, so that a few consecutive seeds use all of them.
-    let workload = documented.get((seed % documented.len().max(1) as u64) as usize).copied();
+    let workload = workload_in_turn(&documented, seed);
     let concurrency = rng.pick(&CONCURRENCY).copied().unwrap_or("2n");
     // Maelstrom's clients follow no redirect, so a leader without a client of its own might serve none.
     let concurrency =
@@ -53,7 +58,8 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let (keys, length) = (rng.pick(&KEYS).copied().flatten(), rng.pick(&LENGTHS).copied().flatten());
     let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
     let retry = rng.coin(0.3) && system.detects_retries();
-    let snapshots = rng.pick(&SNAPSHOTS).copied().flatten();
+    let is_storm = short_election(&args, system).is_some();
+    let snapshots = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied().flatten();
     // Only there it is always permitted, and repeats exactly.
     let delay_threads = rng.coin(0.5) && args.on.is_vm();
 
@@ -67,7 +73,12 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         ..args
     };
     if let (Target::Sim(options), SystemSpec::Protocol(_)) = (&mut drawn.on, system) {
-        options.snapshot_every = options.snapshot_every.or(snapshots);
+        // With retries, each snapshot has the last results of all clients, and takes long.
+        let least = if drawn.retry { 40 } else { 1 };
+        options.snapshot_every = options.snapshot_every.or(snapshots.map(|every| every.max(least)));
+    }
+    if drawn.late_answers.is_some() && drawn.workload.as_deref() == Some("multi-register") {
+        drawn.ops_per_key = drawn.ops_per_key.or(Some(CALLS_OF_GROUP));
     }
     // Each workload accepts only some of these.
     let is_accepted = |args: &TestSpec| setup::workload(args, system, Rng::new(0)).is_ok();
@@ -87,6 +98,19 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         }
     }
     drawn
+}
+
+/// Returns the workload of a seed. The workloads take turns, so that a few consecutive seeds use all of them. If there are many, every
+/// third seed has one of those that show most.
+fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> Option<&'w str> {
+    let sensitive: Vec<&str> =
+        all.iter().copied().filter(|name| SENSITIVE_WORKLOADS.contains(name)).collect();
+    let (among, turn) = match sensitive.len() * 3 < all.len() && !sensitive.is_empty() {
+        true if seed.is_multiple_of(3) => (&sensitive[..], seed / 3),
+        true => (all, seed - seed / 3),
+        false => (all, seed),
+    };
+    among.get((turn % among.len().max(1) as u64) as usize).copied()
 }
 
 /// Draws the settings of the system, by name.
@@ -109,10 +133,21 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
         .collect()
 }
 
+/// Returns the election timeout of a simulated protocol if it is shorter than usual.
+fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
+    let election = ProtocolSettings::of(args, system).unwrap_or_default().timing.election;
+    (args.on.is_sim() && election < Timing::default().election).then_some(election)
+}
+
 /// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and timeouts of clients
 /// on its scale.
 fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
-    let is_given = |name: &str| args.set.iter().any(|given| given.0.split('=').next() == Some(name));
+    let is_named = |given: &Setting, name: &str| match (system, given.0.split('=').next().unwrap_or_default())
+    {
+        (SystemSpec::Protocol(_), given) => history::typed::name(given) == history::typed::name(name),
+        (_, given) => given == name,
+    };
+    let is_given = |name: &str| args.set.iter().any(|given| is_named(given, name));
     let drawn = settings(&args, system, seed).into_iter().filter(|(name, _)| !is_given(name));
     let drawn: Vec<Setting> = drawn.map(|(name, value)| Setting::new(format!("{name}={value}"))).collect();
     args.set.extend(drawn);
@@ -120,11 +155,10 @@ fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec
     if args.faults.is_written() {
         return args;
     }
-    let election = ProtocolSettings::of(&args, system).unwrap_or_default().timing.election;
-    if args.on.is_sim() && election < Timing::default().election {
+    if let Some(election) = short_election(&args, system) {
         let mut rng = Rng::new(seed).split("swarm scale");
-        let [interval, timeout] =
-            [[1, 2, 2, 4], [2, 3, 3, 10]].map(|times| rng.pick(&times).map(|times| election * *times));
+        let [interval, timeout] = [[4, 6, 6, 10], [1, 2, 6, 20]]
+            .map(|halves| rng.pick(&halves).map(|halves| election * *halves / 2));
         args.nemesis_interval = args.nemesis_interval.or(interval);
         args.timeout = args.timeout.or(timeout);
     }
@@ -151,12 +185,12 @@ mod tests {
         let different = |value: fn(&TestSpec) -> String| all.iter().map(value).collect::<BTreeSet<_>>().len();
         assert!(different(|args| format!("{:?}", args.workload)) > 10);
         assert_eq!(different(|args| args.concurrency().to_owned()), 4);
-        assert_eq!(different(|args| format!("{:?}", args.timeout)), 8);
-        assert_eq!(different(|args| format!("{:?}", args.set)), 27);
+        assert_eq!(different(|args| format!("{:?}", args.timeout)), 13);
+        assert_eq!(different(|args| format!("{:?}", args.set)), 47);
         assert_eq!(different(|args| format!("{:?}", args.keys)), 4);
         assert!(different(|args| format!("{:?}", args.txn_length)) >= 3);
         assert_eq!(different(|args| args.retry.to_string()), 2);
-        assert_eq!(different(|args| format!("{:?}", args.on)), 3);
+        assert_eq!(different(|args| format!("{:?}", args.on)), 6);
         assert_eq!(different(|args| args.delay_threads.to_string()), 1, "not in the simulator");
         assert_eq!(drawn(&["--swarm"], 7), drawn(&["--swarm"], 7));
         let delays: BTreeSet<bool> =

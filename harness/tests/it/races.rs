@@ -7,7 +7,7 @@ use std::fs;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tempfile::TempDir;
-use tribunal::spec::Setting;
+use tribunal::spec::{Setting, SimOptions};
 use tribunal::{Faults, Target, Test, TestSpec};
 
 /// Returns the history of a valid run of three Raft nodes.
@@ -101,6 +101,24 @@ fn a_streak_repeats_a_fault() {
 }
 
 #[test]
+fn in_rounds_a_deposed_leader_still_holds_its_lease() {
+    let is_found = |bug: Option<&str>, faults: &str| {
+        let mut spec = TestSpec::new("raft");
+        let mut options = SimOptions::default();
+        options.black_box = true;
+        (spec.on, spec.nodes, spec.seed, spec.bug) =
+            (Target::Sim(options), Some(3), Some(1), bug.map(str::to_owned));
+        (spec.faults, spec.time_limit) = (Faults::List(faults.to_owned()), Duration::from_secs(8));
+        (spec.nemesis_interval, spec.timeout) =
+            (Some(Duration::from_secs(1)), Some(Duration::from_millis(50)));
+        Test::from(spec).simulate(&AtomicBool::new(false)).unwrap().reason()
+    };
+    let faults = "clock:drift=0.05:primaries,partition:isolate:primaries,rounds";
+    assert_eq!(is_found(Some("lease-reads"), faults).as_deref(), Some("linearizable: stale read"));
+    assert_eq!(is_found(None, faults), None);
+}
+
+#[test]
 fn paced_faults_wait_for_a_system_that_is_slow_to_elect() {
     let successes = |list| {
         let history = simulated(list, |spec| {
@@ -144,9 +162,7 @@ fn the_printed_command_of_a_swarm_repeats_its_run() {
         assert_eq!(latest_digest(store.path()), digest, "{words:?}");
         all += &words.join(" ");
     }
-    for word in
-        ["flap=", "streaks", "@end", "election_timeout", "stragglers", "late_duplicates", "--late-answers"]
-    {
+    for word in ["rounds", "@end", "election_timeout", "stragglers", "late_duplicates", "--late-answers"] {
         assert!(all.contains(word), "{word}: {all}");
     }
 }
@@ -174,6 +190,27 @@ fn a_node_that_is_shutting_down_counts_as_one_that_has_lost_its_state() {
 }
 
 #[test]
+fn sound_protocols_stay_valid_in_the_runs_that_once_showed_their_faults() {
+    let rounds = "partition:isolate:primaries,partition:halves,partition:isolate:minority";
+    for options in [
+        // A node reported a ballot that was not durable.
+        format!(
+            "multipaxos --seed 64 --workload election --set stragglers=200 --nemesis-interval 40ms --timeout 10ms --retry \
+             --snapshot-every 10 --nemesis {rounds},kill:loop,clock:drift=0.05:primaries,rounds"
+        ),
+        // Proposers gave up each attempt before the disk had synced.
+        format!(
+            "paxos --seed 105 --keys 1 --nodes 6 --set stragglers=100 --nemesis-interval 60ms --timeout 60ms --snapshot-every 3 \
+             --time-limit 5s --nemesis {rounds},clock:drift=0.05:primaries,kill:all@end,rounds"
+        ),
+    ] {
+        let words = format!("test {options} --on sim --set election_timeout=20ms --late-answers 3s");
+        let ended = run(&words.split(' ').collect::<Vec<_>>(), TempDir::new().unwrap().path());
+        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    }
+}
+
+#[test]
 fn mistakes_are_refused_with_a_remedy() {
     let store = TempDir::new().unwrap();
     for (options, remedy) in [
@@ -185,6 +222,11 @@ fn mistakes_are_refused_with_a_remedy() {
         ("--on sim --nemesis partition:flap=0s", "1ms to 10s"),
         ("--on sim --nemesis clock:drift=1", "such as 0.2"),
         ("--on sim --nemesis kil@end", "unknown kind"),
+        ("--on sim --nemesis kill@new-leader@end", "remove one of the two"),
+        ("--on sim --nemesis paced", "as in all,paced"),
+        ("--on sim --nemesis kill,rounds,streaks", "no effect with rounds"),
+        ("--on sim --Late_Answers 1h", "at most 10m"),
+        ("--on sim --set Election-Timeout=1ms", "6ms to 10s"),
     ] {
         let ended =
             run(&["test", "raft"].into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store.path());

@@ -4,5 +4,6 @@ pub(crate) mod draw;
 pub(crate) mod leaderless;
 pub(crate) mod planner;
 pub(crate) mod races;
+mod rounds;
 pub(crate) mod style;
 pub(crate) mod swarm;

@@ -1,6 +1,7 @@
 //! Draws a plan at random from a specification.
 
 use super::draw::{draw, trigger};
+use super::rounds::draw_rounds;
 use crate::{
     DurationRange, FaultSpec, FaultVariant, Intent, NemesisSpec, Plan, PlanStep, PlanStyle, Selector,
 };
@@ -75,6 +76,9 @@ fn draw_plan(specs: &NemesisSpec, style: &PlanStyle, time_limit: Duration, rng: 
     let window = stop.saturating_sub(specs.start);
     let fitting = window.div_f64(1.5 * specs.fault_specs.len() as f64 + 1.0);
     let interval = specs.interval.clamp(SHORTEST_INTERVAL, fitting.max(SHORTEST_INTERVAL));
+    if style.rounds {
+        return draw_rounds(specs, interval, Time::ZERO + stop, rng, most);
+    }
     let quiet_end = if specs.stop.is_some() { Duration::ZERO } else { interval / 2 };
     let last_start = Time::ZERO + stop.saturating_sub(quiet_end);
 

@@ -12,6 +12,8 @@ pub struct PlanStyle {
     pub streaks: bool,
     /// Whether faults do not overlap, and the run waits for the system to recover from each.
     pub paced: bool,
+    /// Whether faults of all kinds begin and end together, round after round. It takes the place of `together` and `streaks`.
+    pub rounds: bool,
     /// The faults that are injected once, shortly before the end of the main phase, after all others are repaired.
     pub last: Vec<FaultSpec>,
 }
@@ -42,7 +44,8 @@ impl PlanStyle {
         items
     }
 
-    fn words(&mut self) -> [(&'static str, &mut bool); 3] {
-        [("together", &mut self.together), ("streaks", &mut self.streaks), ("paced", &mut self.paced)]
+    fn words(&mut self) -> [(&'static str, &mut bool); 4] {
+        let PlanStyle { together, streaks, paced, rounds, .. } = self;
+        [("together", together), ("streaks", streaks), ("paced", paced), ("rounds", rounds)]
     }
 }

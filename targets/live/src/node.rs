@@ -613,7 +613,15 @@ impl Node {
     }
 
     fn last_log_line(&self) -> String {
-        self.log_tail(1).pop().unwrap_or_else(|| "none".to_owned())
+        let mut lines = self.log_tail(2);
+        let last = lines.pop().unwrap_or_else(|| "none".to_owned());
+        // The supervisor adds a line about the process that has exited. The cause is in the line before.
+        let is_of_supervisor =
+            [" exited: exit status: ", " exited: signal: "].iter().any(|words| last.contains(words));
+        lines
+            .pop()
+            .filter(|_| is_of_supervisor)
+            .map_or_else(|| last.clone(), |before| format!("{before} ({last})"))
     }
 
     /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB are searched.

@@ -25,9 +25,9 @@ pub struct Environment {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Conditions {
-    /// How many messages arrive up to ten seconds late, out of a thousand.
+    /// How many messages arrive up to eight seconds late, out of a thousand.
     pub stragglers: u16,
-    /// How many messages arrive a second time up to ten seconds later, out of a thousand; also if their receiver has restarted.
+    /// How many messages arrive a second time up to eight seconds later, out of a thousand; also if their receiver has restarted.
     pub late_duplicates: u16,
 }
 

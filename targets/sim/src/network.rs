@@ -4,7 +4,12 @@ use crate::delay_seed::DelaySeed;
 use crate::{Conditions, Environment};
 use cluster::SentMessage;
 use history::{Link, LinkFault, MessageKind, NodeId, Rng, Time};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::time::Duration;
+
+/// The largest number of late duplicates that are under way. Each gets a reply that is duplicated too, so their number would explode.
+const MAX_LATE_COPIES: usize = 1000;
 
 /// The largest number of messages that are recorded.
 const MAX_RECORDED: usize = 1_000_000;
@@ -27,6 +32,8 @@ pub struct Network<M> {
     pub recorded: Option<Vec<SentMessage>>,
     // Number of messages since the last repair that matched a fault limited to one kind of message.
     matched: u64,
+    // The arrival times of the late duplicates that are under way.
+    late_copies: BinaryHeap<Reverse<Time>>,
 }
 
 struct LinkState<M> {
@@ -61,6 +68,7 @@ impl<M> Network<M> {
             bytes_sent: 0,
             recorded: None,
             matched: 0,
+            late_copies: BinaryHeap::new(),
         }
     }
 
@@ -127,13 +135,24 @@ impl<M> Network<M> {
         let second = twice.then(|| self.arrival_time(fault, leaves));
         let Conditions { stragglers, late_duplicates } = self.conditions;
         let late_copy = self.long_delay(late_duplicates).map(|delay| first + delay);
+        let late_copy = late_copy.filter(|arrival| self.admit_late_copy(now, *arrival));
         [Some(first + self.long_delay(stragglers).unwrap_or_default()), second.or(late_copy)]
     }
 
-    /// Draws a delay for `permille` of a thousand messages: 10 ms to 10 s, each power of two as likely as the others.
+    /// Counts a late duplicate as under way, unless too many are.
+    fn admit_late_copy(&mut self, now: Time, arrival: Time) -> bool {
+        while self.late_copies.peek().is_some_and(|Reverse(arrival)| *arrival <= now) {
+            self.late_copies.pop();
+        }
+        let has_room = self.late_copies.len() < MAX_LATE_COPIES;
+        self.late_copies.extend(has_room.then_some(Reverse(arrival)));
+        has_room
+    }
+
+    /// Draws a delay for `permille` of a thousand messages: 1 ms to 8 s, each power of two as likely as the others.
     fn long_delay(&mut self, permille: u16) -> Option<Duration> {
         (permille > 0 && self.rng.permille(permille)).then(|| {
-            let low = Duration::from_millis(10 << self.rng.below(10));
+            let low = Duration::from_millis(1 << self.rng.below(13));
             self.rng.span(low, 2 * low)
         })
     }

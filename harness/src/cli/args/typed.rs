@@ -1,8 +1,8 @@
 //! Rewrites a command line as people type it into the one that clap and the sweeps understand: names in any case, numbers such as
 //! `50.0` ([`history::typed`]), and Jepsen's habits. What an option accepts follows from its definition.
 
-use crate::cli::args::Args;
-use clap::{Arg, Command, CommandFactory};
+use crate::cli::args::mapping;
+use clap::{Arg, Command};
 use history::typed;
 use std::any::TypeId;
 use std::ffi::OsString;
@@ -14,15 +14,18 @@ const NAMES: [&str; 7] = ["bug", "concurrency", "expect", "format", "key_dist", 
 /// clap to refuse.
 pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
-    let program = Args::command();
+    let program = mapping::command();
     let command = words
         .get(1)
         .and_then(|name| program.find_subcommand(if name == "up" { "test".as_ref() } else { &**name }));
-    let Some(command) = command.filter(|command| !command.is_hide_set()) else { return words };
+    let is_rewritten =
+        |command: &&Command| !command.is_hide_set() && !["fault", "maelstrom"].contains(&command.get_name());
+    let Some(command) = command.filter(is_rewritten) else { return words };
     let last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
     let own = words.split_off(2);
     words.extend(options(command, own));
-    let has_test_options = command.get_arguments().any(Arg::is_last_set);
+    // After `test`, these are the words of a command.
+    let has_test_options = command.get_name() != "test" && command.get_arguments().any(Arg::is_last_set);
     words.extend(match program.find_subcommand("test") {
         Some(test) if has_test_options => options(test, last),
         _ => last,

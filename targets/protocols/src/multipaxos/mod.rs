@@ -263,6 +263,11 @@ impl MultiPaxos {
     /// Handles a client's request.
     fn request(&mut self, now: Time, id: RequestId, (call_id, call): (CallId, Call), out: &mut Output) {
         if call == Call::Leader {
+            // A ballot that it knows only from heartbeats is not durable, and after a restart it could report an older one.
+            if self.lowest_ballot() > self.promised {
+                self.promised = self.lowest_ballot();
+                out.push(Effect::Persist(Record::Promised(self.promised)));
+            }
             return out.push(Effect::Reply { id, outcome: self.status().leader_reply() });
         }
         let refusal = match &self.role {

@@ -42,6 +42,9 @@ impl Paxos {
     /// The time limit of a client's call: by then the client has given up long ago.
     const TIME_LIMIT: Duration = Duration::from_secs(3);
 
+    /// The pause between attempts grows at least to this. With shorter ones, attempts would be given up before a slow disk has synced.
+    const LONGEST_PAUSE: Duration = Duration::from_millis(400);
+
     /// Handles a client's call on an instance for which this node has no chosen value: the client waits for one.
     pub(super) fn start_call(
         &mut self,
@@ -94,7 +97,8 @@ impl Paxos {
     fn schedule_retry(&mut self, now: Time, key: Key) {
         let Some(proposer) = self.proposers.get_mut(&key) else { return };
         let beat = self.options.timing.heartbeat;
-        proposer.retry_at = now + self.rng.span(beat, beat * 2_u32.pow(proposer.tries.min(3)));
+        let longest = (beat * 2_u32.pow(proposer.tries.min(10))).min(Self::LONGEST_PAUSE.max(beat * 8));
+        proposer.retry_at = now + self.rng.span(beat, longest);
     }
 
     /// Counts a promise (phase 1b). When a majority has promised, proposes a value, or ends the attempt if there is
