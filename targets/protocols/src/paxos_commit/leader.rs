@@ -43,7 +43,7 @@ impl PaxosCommit {
         out.extend(txn.nodes.iter().map(prepare));
         let proposed = txn.nodes.iter().map(|node| (*node, true)).collect();
         let phase = Phase::Proposing(proposed, BTreeMap::new());
-        let (repeat_at, deadline) = (now + self.interval(), now + 2 * self.options.timing.election);
+        let (repeat_at, deadline) = (now + self.interval(0), now + 2 * self.options.timing.election);
         let results = BTreeMap::new();
         self.leading.insert(txn.id, Leading { txn, ballot: 0, results, phase, repeat_at, deadline });
     }
@@ -66,9 +66,9 @@ impl PaxosCommit {
         // Persisted, so that no later incarnation of this node reuses the ballot.
         out.push(Effect::Persist(Record::Promised(id, ballot)));
         // The deadline is random, so that one of several competing leaders succeeds.
-        let wait = self.options.timing.election;
+        let wait = self.timing(ballot).election;
         let deadline = now + wait + self.rng.span(Duration::ZERO, wait);
-        let repeat_at = now + self.interval();
+        let repeat_at = now + self.interval(ballot);
         // Planted bug aborts-unread: phase 1 is skipped, and *aborted* proposed for every participant.
         if self.has(Bug::AbortsUnread) {
             let proposed = txn.nodes.iter().map(|node| (*node, false)).collect();
@@ -190,9 +190,9 @@ impl PaxosCommit {
 
     /// Repeats messages without a response, and starts a new ballot at the deadline.
     pub(super) fn check_timeouts(&mut self, now: Time, out: &mut Output) {
-        let (interval, enough) = (self.interval(), self.majority());
+        let (mut leading, enough) = (std::mem::take(&mut self.leading), self.majority());
         let (mut overdue, mut repeated) = (Vec::new(), Vec::new());
-        for (id, Leading { txn, ballot, results, phase, repeat_at, deadline }) in &mut self.leading {
+        for (id, Leading { txn, ballot, results, phase, repeat_at, deadline }) in &mut leading {
             if now >= *deadline {
                 overdue.push(*id);
                 continue;
@@ -200,7 +200,7 @@ impl PaxosCommit {
             if now < *repeat_at {
                 continue;
             }
-            *repeat_at = now + interval;
+            *repeat_at = now + self.interval(*ballot);
             match phase {
                 Phase::Preparing(reports) => {
                     let missing = self.participant.nodes.iter().filter(|node| !reports.contains_key(node));
@@ -225,6 +225,7 @@ impl PaxosCommit {
                 }
             }
         }
+        self.leading = leading;
         for (id, accepted) in repeated {
             self.propose(id, Some(&accepted), out);
         }

@@ -56,7 +56,7 @@ pub use message::{Message, Record, Votes};
 
 use crate::catalog::ProtocolInfo;
 use crate::commit::{HasParticipant, Invariants, Participant, SERVES, TxnId};
-use crate::{Bug, Effect, Input, Options, Protocol, Role, Status, majority};
+use crate::{Bug, Effect, Input, Options, Protocol, Role, Status, Timing, majority};
 use acceptor::AcceptorState;
 use history::{NodeId, Rng, Time};
 use leader::Leading;
@@ -160,9 +160,21 @@ impl PaxosCommit {
         self.options.bug == Some(bug)
     }
 
-    /// Returns the interval at which messages without a response are repeated.
-    fn interval(&self) -> Duration {
-        self.options.timing.heartbeat * 2
+    /// Returns the timeouts for a ballot. Short ones double with each round until they are the usual ones: if a slow disk made every
+    /// ballot miss them, no transaction would ever be decided.
+    fn timing(&self, ballot: u64) -> Timing {
+        let (own, usual) = (self.options.timing, Timing::default());
+        let factor = 1 << (ballot / self.participant.nodes.len() as u64).min(10);
+        let grown = |own: Duration, usual: Duration| (own * factor).min(usual.max(own));
+        Timing {
+            election: grown(own.election, usual.election),
+            heartbeat: grown(own.heartbeat, usual.heartbeat),
+        }
+    }
+
+    /// Returns the interval at which the messages of a ballot are repeated if they have no response.
+    fn interval(&self, ballot: u64) -> Duration {
+        self.timing(ballot).heartbeat * 2
     }
 
     /// Returns the number of acceptors in a majority.
