@@ -33,18 +33,18 @@ use std::process::ExitCode;
 /// Parses the command line, runs the subcommand and returns the exit code.
 pub fn main() -> ExitCode {
     program::use_own();
-    if let Some(exit) = execute::execute(&std::env::args_os().collect::<Vec<_>>()) {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    if let Some(exit) = execute::execute(&arguments).or_else(|| sweep::kubernetes::pod::execute(&arguments)) {
         return exit.into();
     }
-    let (parsed, matches) =
-        match mapping::parse(typed::normalized(maelstrom::as_command(std::env::args_os().collect()))) {
-            Ok(parsed) => parsed,
-            Err(error) => {
-                let usage = error.use_stderr();
-                let _ = error.print();
-                return if usage { Exit::Usage } else { Exit::Valid }.into();
-            }
-        };
+    let (parsed, matches) = match mapping::parse(typed::normalized(maelstrom::as_command(arguments))) {
+        Ok(parsed) => parsed,
+        Err(error) => {
+            let usage = error.use_stderr();
+            let _ = error.print();
+            return if usage { Exit::Usage } else { Exit::Valid }.into();
+        }
+    };
     if mapping::wants_json(&matches) {
         terminal::use_json();
     }

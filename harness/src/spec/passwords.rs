@@ -10,6 +10,10 @@ use std::fmt::{self, Debug, Formatter};
 /// The environment variable for `--password`.
 pub const SSH_PASSWORD_VARIABLE: &str = "TRIBUNAL_SSH_PASSWORD";
 
+/// How the environment variables for passwords in `--set` and in `--client-option` begin.
+const SETTING_PREFIX: &str = "TRIBUNAL_SET";
+const CLIENT_PREFIX: &str = "TRIBUNAL_CLIENT";
+
 /// Stands for a hidden password.
 const HIDDEN: &str = "…";
 
@@ -129,7 +133,7 @@ pub fn ssh_password(text: &str) -> Result<String, String> {
 /// # Errors
 /// If it is hidden, and the environment does not have it.
 pub fn setting(text: &str) -> Result<String, String> {
-    with_password(text, "TRIBUNAL_SET")
+    with_password(text, SETTING_PREFIX)
 }
 
 /// Reads the value of `--client-option`. A hidden password is taken from the environment: that of `password=…` from
@@ -138,17 +142,31 @@ pub fn setting(text: &str) -> Result<String, String> {
 /// # Errors
 /// If it is hidden, and the environment does not have it.
 pub fn client_option(text: &str) -> Result<String, String> {
-    with_password(text, "TRIBUNAL_CLIENT")
+    with_password(text, CLIENT_PREFIX)
 }
 
 fn with_password(text: &str, prefix: &str) -> Result<String, String> {
     match text.split_once('=') {
         Some((key, HIDDEN)) if is_password(key) => {
-            let name = key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-            Ok(format!("{key}={}", from_environment(&format!("{prefix}_{name}"))?))
+            Ok(format!("{key}={}", from_environment(&variable(prefix, key))?))
         }
         _ => Ok(text.to_owned()),
     }
+}
+
+fn variable(prefix: &str, key: &str) -> String {
+    format!("{prefix}_{}", key.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
+}
+
+/// Returns the passwords among the settings of a test, each with the environment variable that stands for it once it is hidden.
+pub fn variables(spec: &TestSpec) -> Vec<(String, String)> {
+    let of = |prefix: &str, Setting(text): &Setting| {
+        let (key, password) =
+            text.split_once('=').filter(|(key, value)| is_password(key) && !value.is_empty())?;
+        Some((variable(prefix, key), password.to_owned()))
+    };
+    let settings = spec.set.iter().filter_map(|setting| of(SETTING_PREFIX, setting));
+    settings.chain(spec.client_option.iter().filter_map(|option| of(CLIENT_PREFIX, option))).collect()
 }
 
 fn is_password(key: &str) -> bool {

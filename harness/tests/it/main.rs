@@ -27,6 +27,7 @@ mod imports;
 mod inventory;
 mod journal;
 mod json_output;
+mod kubernetes;
 mod library;
 mod liveness;
 mod local;

@@ -16,7 +16,7 @@ mod transfer;
 
 pub use guest::{PlannedStop, STOP_SIGNAL, STORE, branch, is_guest, run as run_guest, stop_for_shell};
 pub use image::contents::MachineSpec;
-pub use image::definition_directory::remark_on_directory;
+pub use image::definition_directory::{files_of_definition, remark_on_directory};
 pub use machine::{Identity, OnInterrupt, VirtualMachine};
 pub use qemu::console::Notice;
 pub use shell::StoppedMachine;

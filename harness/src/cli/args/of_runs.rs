@@ -132,7 +132,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug", "options"])]
     pub suite: Option<PathBuf>,
     /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables of GitLab,
-    /// CircleCI, Buildkite or Slurm. Kubernetes does not provide the number of parts: write auto/5
+    /// CircleCI, Buildkite or Slurm. In a Kubernetes Job of your own, add the number of parts: auto/5
     #[arg(long, value_name = "PART")]
     pub shard: Option<String>,
     /// Number of tests at the same time [default: one per processor with --on sim or vm, else 1]
@@ -167,6 +167,29 @@ pub struct MoreSweepArgs {
     /// Run each seed with the defaults of `tribunal test` [default: --swarm, unless the options name faults or operations]
     #[arg(long, conflicts_with_all = ["suite", "resume"])]
     pub no_swarm: bool,
+    /// Run the tests in pods of this image, as one Job in the current context and namespace of kubectl. --jobs is then the number
+    /// of tests in each pod, by default 1 (see docs/guides/kubernetes.md)
+    #[arg(long, value_name = "IMAGE", conflicts_with = "shard", help_heading = KUBERNETES, value_parser = image)]
+    pub kubernetes: Option<String>,
+    /// Number of pods [default: 4]
+    #[arg(long, value_name = "N", requires = "kubernetes", help_heading = KUBERNETES, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub parts: Option<u16>,
+    /// Add the fields of a Pod in this YAML or JSON file to the pods, such as nodeSelector or resources
+    #[arg(long, value_name = "FILE", requires = "kubernetes", help_heading = KUBERNETES)]
+    pub pod: Option<PathBuf>,
+    /// Print the manifest instead of submitting it
+    #[arg(long, requires = "kubernetes", help_heading = KUBERNETES)]
+    pub dry_run: bool,
+}
+
+const KUBERNETES: &str = "Kubernetes";
+
+fn image(text: &str) -> Result<String, &'static str> {
+    let name = text.trim();
+    let is_name = !name.is_empty() && !name.contains(char::is_whitespace) && !name.ends_with(".tar");
+    is_name
+        .then(|| name.to_owned())
+        .ok_or("name an image that the nodes can pull, such as registry.example/tribunal:1")
 }
 
 /// Arguments of `tribunal merge`.

@@ -10,6 +10,11 @@ pub const TESTS: &str = "runs";
 /// The directory in that of a sweep that is the store of the smallest runs.
 pub const SMALLEST: &str = "smallest";
 
+/// Returns the store of the test with this number, counted from 0.
+pub fn store_of(sweep: &Path, number: usize) -> PathBuf {
+    sweep.join(TESTS).join((number + 1).to_string())
+}
+
 /// Returns the directories of all sweeps in the directory `store`, the newest first.
 ///
 /// # Errors

@@ -5,6 +5,7 @@
 
 mod detection;
 pub mod kept_runs;
+pub mod kubernetes;
 mod one_test;
 mod plan;
 mod results;
@@ -21,9 +22,11 @@ use crate::spec::{TestSpec, passwords};
 use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
 use cluster::HarnessError;
+use kubernetes::Submission;
 use one_test::Ended;
 use plan::SweepPlan;
 use results::{ResultsFile, Subject, TestLine};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -49,7 +52,18 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let confirmed = args.resume.as_ref().map_or(Ok(()), |directory| confirm(directory, trusted));
     match confirmed.and_then(|()| prepare(args, more)) {
-        Ok(sweep) => sweep.run(args).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
+        Ok((_, Some(submission))) if more.dry_run => terminal::print_result(&submission.describe()),
+        Ok((plan, submission)) => {
+            if let Some(Err(error)) = submission.as_ref().map(Submission::check_rights) {
+                return terminal::fail(&error, Exit::Harness);
+            }
+            match Sweep::open(args, &plan) {
+                Ok(sweep) => sweep
+                    .run(args, submission.as_ref())
+                    .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
+                Err(error) => terminal::fail(&error, Exit::Usage),
+            }
+        }
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
 }
@@ -174,26 +188,22 @@ struct Sweep {
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
 }
 
-fn prepare(args: &SweepArgs, more: &MoreSweepArgs) -> Result<Sweep, HarnessError> {
+/// How many tests run at a time, and when no further one is started.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Limits {
+    jobs: Option<u16>,
+    time_budget: Option<Duration>,
+    fail_fast: bool,
+}
+
+/// Returns the plan of a sweep, and its Job if it runs on Kubernetes.
+fn prepare(args: &SweepArgs, more: &MoreSweepArgs) -> Result<(SweepPlan, Option<Submission>), HarnessError> {
     let plan = args
         .resume
         .as_ref()
         .map_or_else(|| SweepPlan::of(args, more.no_swarm), |directory| read_plan(directory))?;
-    let (tests, specs) = (plan.tests()?, plan.combinations(<[String]>::to_vec));
-    let directory = match &args.resume {
-        Some(directory) => directory.clone(),
-        None => {
-            let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
-            create(&args.store, &started, &plan)?
-        }
-    };
-    let file = ResultsFile::open(&directory)?;
-    let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
-    let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
-    let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
-    let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
-    let left = tests.into_iter().enumerate().filter(is_left).collect();
-    Ok(Sweep { directory, file, left, specs, max_anomalies, first_seeds: Mutex::default() })
+    let submission = Submission::of(args, more, &plan)?;
+    Ok((plan, submission))
 }
 
 /// Creates the directory of a sweep that began at this time.
@@ -233,28 +243,50 @@ impl Shared {
         }
     }
 
-    /// Takes the next test whose combination has fewer anomalies than `max_anomalies`.
+    /// Returns whether the combination of a test without passwords has fewer anomalies than `max_anomalies`.
+    fn is_wanted(&self, test: &[String], max_anomalies: u32) -> bool {
+        self.anomalies.get(results::combination(test)).copied().unwrap_or(0) < max_anomalies
+    }
+
+    /// Takes the next test that is wanted.
     fn next(&mut self, max_anomalies: u32) -> Option<(usize, Vec<String>)> {
         loop {
             let (number, test) = self.left.pop_front()?;
-            let shown = passwords::hide(&test);
-            let anomalies = self.anomalies.get(results::combination(&shown)).copied().unwrap_or(0);
-            if anomalies < max_anomalies {
+            if self.is_wanted(&passwords::hide(&test), max_anomalies) {
                 return Some((number, test));
             }
         }
     }
+
+    /// Returns the line that shows the progress of `total` tests.
+    fn progress(&self, total: usize, begun: Instant) -> String {
+        let rate = self.done as f64 / begun.elapsed().as_secs_f64();
+        format!("{} of {total} tests, {} invalid, {rate:.1}/s", self.done, self.invalid)
+    }
 }
 
 impl Sweep {
-    fn run(self, args: &SweepArgs) -> Result<Exit, HarnessError> {
-        let stop = signals::stop_flag()?;
-        let (total, begun) = (self.left.len(), Instant::now());
-        terminal::print(&format!("{total} tests, results in {}\n", self.directory.display()));
-        let processors = thread::available_parallelism().map_or(1, usize::from);
-        // Tests in a simulator or a virtual machine of their own do not affect each other.
-        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.is_deterministic());
-        let threads = args.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
+    /// Creates the directory of a sweep, or opens that of `--resume`.
+    fn open(args: &SweepArgs, plan: &SweepPlan) -> Result<Sweep, HarnessError> {
+        let (tests, specs) = (plan.tests()?, plan.combinations(<[String]>::to_vec));
+        let directory = match &args.resume {
+            Some(directory) => directory.clone(),
+            None => {
+                let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
+                create(&args.store, &started, plan)?
+            }
+        };
+        let file = ResultsFile::open(&directory)?;
+        let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
+        let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
+        let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
+        let left = tests.into_iter().enumerate().filter(is_left).collect();
+        let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
+        Ok(Sweep { directory, file, left, specs, max_anomalies, first_seeds: Mutex::default() })
+    }
+
+    /// Returns the state in which the tests that are left begin.
+    fn shared(&self) -> Result<Shared, HarnessError> {
         let mut shared = Shared {
             left: self.left.clone(),
             done: 0,
@@ -263,14 +295,35 @@ impl Sweep {
             failure: None,
         };
         results::read(&self.directory)?.iter().for_each(|line| shared.count(line));
-        let shared = Mutex::new(shared);
+        Ok(shared)
+    }
+
+    /// Runs the tests that are left on this machine.
+    fn run_here(&self, limits: Limits, stop: &AtomicBool) -> Result<Shared, HarnessError> {
+        let (total, begun) = (self.left.len(), Instant::now());
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        // Tests in a simulator or a virtual machine of their own do not affect each other.
+        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.is_deterministic());
+        let threads = limits.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
+        let shared = Mutex::new(self.shared()?);
         thread::scope(|scope| {
             for _ in 0..threads.min(total) {
-                scope.spawn(|| self.work(args, &shared, &stop, begun, total));
+                scope.spawn(|| self.work(limits, &shared, stop, begun, total));
             }
         });
         progress::show("");
-        let Shared { left, failure, .. } = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
+        Ok(shared.into_inner().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all results.
+    fn run(self, args: &SweepArgs, submission: Option<&Submission>) -> Result<Exit, HarnessError> {
+        let stop = signals::stop_flag()?;
+        terminal::print(&format!("{} tests, results in {}\n", self.left.len(), self.directory.display()));
+        let limits = Limits { jobs: args.jobs, time_budget: args.time_budget, fail_fast: args.fail_fast };
+        let Shared { left, failure, .. } = match submission {
+            Some(submission) => kubernetes::run(&self, submission, limits, &stop)?,
+            None => self.run_here(limits, &stop)?,
+        };
         let results = results::read(&self.directory)?;
         let failure = match failure {
             Some(failure) if results.is_empty() => return Err(failure),
@@ -298,30 +351,21 @@ impl Sweep {
     }
 
     /// Runs tests until none is left.
-    fn work(
-        &self,
-        args: &SweepArgs,
-        shared: &Mutex<Shared>,
-        stop: &AtomicBool,
-        begun: Instant,
-        total: usize,
-    ) {
+    fn work(&self, limits: Limits, shared: &Mutex<Shared>, stop: &AtomicBool, begun: Instant, total: usize) {
         let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             let mut state = lock();
             let is_over = stop.load(Ordering::Relaxed)
                 || state.failure.is_some()
-                || args.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
-                || args.fail_fast && state.invalid > 0;
+                || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
+                || limits.fail_fast && state.invalid > 0;
             let next = if is_over { None } else { state.next(self.max_anomalies) };
             let Some((number, test)) = next else { return };
             drop(state);
             let result = self.test(number, &test, stop);
             let mut state = lock();
             self.finish(&mut state, (number, test), result, stop.load(Ordering::Relaxed));
-            let rate = state.done as f64 / begun.elapsed().as_secs_f64();
-            let (done, invalid) = (state.done, state.invalid);
-            progress::show(&format!("{done} of {total} tests, {invalid} invalid, {rate:.1}/s"));
+            progress::show(&state.progress(total, begun));
         }
     }
 
@@ -351,12 +395,26 @@ impl Sweep {
         }
     }
 
-    /// Runs one test in a store of its own.
+    /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store of its own.
+    fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
+        let combination = results::combination(test);
+        let hidden = || {
+            self.specs.iter().find(|(words, _)| passwords::hide(words) == combination).map(|(_, spec)| spec)
+        };
+        let spec = self.specs.get(combination).or_else(hidden);
+        let spec = spec
+            .ok_or_else(|| HarnessError::new("run a test", "it is not in the plan of the sweep"))?
+            .clone()?;
+        Ok(TestSpec {
+            store: kept_runs::store_of(&self.directory, number),
+            seed: results::seed(test),
+            ..spec
+        })
+    }
+
+    /// Runs one test.
     fn test(&self, number: usize, test: &[String], stop: &AtomicBool) -> Result<TestLine, HarnessError> {
-        let (store, begun) =
-            (self.directory.join(kept_runs::TESTS).join((number + 1).to_string()), Instant::now());
-        let spec =
-            TestSpec { store, seed: results::seed(test), ..self.specs[results::combination(test)].clone()? };
+        let (spec, begun) = (self.spec(number, test)?, Instant::now());
         // A swarm finds a known bug again and again, and its files take longer than the run.
         let is_known = |anomaly: &str| {
             let mut seeds = self.first_seeds.lock().unwrap_or_else(PoisonError::into_inner);
@@ -499,7 +557,7 @@ mod tests {
             let Subcommand::Sweep(args) = Args::try_parse_from(words).unwrap().command else {
                 unreachable!()
             };
-            prepare(&args, &MoreSweepArgs::default())
+            Sweep::open(&args, &read_plan(&directory).unwrap())
                 .unwrap()
                 .left
                 .into_iter()
@@ -523,7 +581,7 @@ mod tests {
         let options = "--bug reads-without-quorum -- --time-limit 60s --nemesis-interval 1s";
         let words = words.into_iter().chain(options.split_whitespace());
         let Subcommand::Sweep(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
-        let sweep = prepare(&args, &MoreSweepArgs { no_swarm: true }).unwrap();
+        let sweep = Sweep::open(&args, &SweepPlan::of(&args, true).unwrap()).unwrap();
         let (number, test) = sweep.left[0].clone();
         let line = sweep.test(number, &test, &AtomicBool::new(true)).unwrap();
         assert_eq!((line.verdict.as_str(), line.what.as_str()), ("invalid", "linearizable: stale read"));

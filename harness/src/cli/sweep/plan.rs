@@ -117,9 +117,7 @@ impl SweepPlan {
     /// Returns the test of each combination by its arguments, without a seed, or why they are refused. `prepare` can replace
     /// passwords in them.
     pub fn combinations(&self, prepare: fn(&[String]) -> Vec<String>) -> Specs {
-        let parse =
-            |test: Vec<String>| (test.clone(), TestArgs::outline_of(&prepare(&test)).map_err(refused));
-        self.suite.tests.iter().flat_map(Combination::tests).map(parse).collect()
+        specs(self.suite.tests.iter().flat_map(Combination::tests), prepare)
     }
 
     fn seeds(&self) -> Result<RangeInclusive<u64>, HarnessError> {
@@ -155,6 +153,14 @@ impl SweepPlan {
         });
         Ok(all.zip(0..).filter(|(_, number)| number % parts == part).map(|(test, _)| test).collect())
     }
+}
+
+/// Returns the tests that these arguments describe, as [`SweepPlan::combinations`] does.
+pub fn specs(
+    combinations: impl Iterator<Item = Vec<String>>,
+    prepare: fn(&[String]) -> Vec<String>,
+) -> Specs {
+    combinations.map(|test| (test.clone(), TestArgs::outline_of(&prepare(&test)).map_err(refused))).collect()
 }
 
 /// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.

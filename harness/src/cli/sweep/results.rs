@@ -97,7 +97,7 @@ pub struct ResultsFile {
 }
 
 /// The name of the file.
-const FILE: &str = "results.jsonl";
+pub const FILE: &str = "results.jsonl";
 
 impl ResultsFile {
     /// Opens or creates the file in the directory `sweep`.

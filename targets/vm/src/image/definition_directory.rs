@@ -191,6 +191,26 @@ fn named_paths(home: &Path, definition: &Definition) -> Vec<PathBuf> {
     paths.filter(is_named).collect::<BTreeSet<PathBuf>>().into_iter().collect()
 }
 
+/// Returns the files, links and empty directories beside a definition that another machine needs: those that a virtual machine
+/// gets, and the programs that the definition names in directories of builds. `store` is the directory for run directories.
+///
+/// # Errors
+/// If a directory cannot be read, or the files are too large.
+pub fn files_of_definition(definition: &Definition, store: &Path) -> Result<Vec<PathBuf>, HarnessError> {
+    let ProjectFiles { files, links, empty_directories, .. } =
+        ProjectFiles::of_definition(definition, store, false)?;
+    let named =
+        definition.home.iter().flat_map(|home| named_paths(home, definition)).filter(|path| path.is_file());
+    // `..` and links to directories are resolved, but not the last link, which may lead to an interpreter.
+    let named = named.filter_map(|path| Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?)));
+    Ok(files
+        .into_iter()
+        .chain(links.into_iter().map(|(link, _)| link))
+        .chain(empty_directories)
+        .chain(named)
+        .collect())
+}
+
 /// Returns a remark for the user if a virtual machine gets only some files of the directory with this system's definition.
 pub fn remark_on_directory(system: &SystemSpec) -> Option<String> {
     let SystemSpec::Defined(definition) = system else { return None };

@@ -1,0 +1,390 @@
+//! Submits the Job of a sweep, connects to its pods until all parts have ended, and removes it.
+
+use super::kubectl::{self, Kubectl};
+use super::manifest::{self, CONTAINER, LABEL};
+use super::messages::{self, Assignment, Report};
+use super::status::{Events, Status};
+use super::{Job, Submission, pod, received_run};
+use crate::cli::sweep::results::TestLine;
+use crate::cli::sweep::{Limits, Shared, Sweep};
+use crate::cli::terminal::{self, progress};
+use crate::spec::passwords;
+use cluster::HarnessError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, ChildStdin, ChildStdout, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::{self, Scope, ScopedJoinHandle};
+use std::time::{Duration, Instant};
+
+/// How long no part may run before a known obstacle ends the sweep. Some pass by themselves.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// The time between two looks at the Job while a pod is expected to start, and otherwise.
+const LOOKS: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(10)];
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs the tests that `sweep` has left in pods, until none is left, a limit is reached, or `stop` is true.
+///
+/// # Errors
+/// If the Job cannot be prepared. Later errors are part of the result.
+pub(in crate::cli::sweep) fn run(
+    sweep: &Sweep,
+    submission: &Submission,
+    limits: Limits,
+    stop: &AtomicBool,
+) -> Result<Shared, HarnessError> {
+    let Submission { job, replaced, inputs, .. } = submission;
+    let files =
+        (!inputs.files.is_empty()).then(|| messages::pack(Path::new("/"), inputs.files.iter().cloned()));
+    let files = files.transpose().map_err(|error| HarnessError::new("pack the files of the tests", error))?;
+    replaced.iter().for_each(remove_or_warn);
+    job.write(&sweep.directory)?;
+    let mut shared = sweep.shared()?;
+    let left = shared.left.drain(..).map(|(number, test)| (number, passwords::hide(&test))).collect();
+    let state = Mutex::new(State { shared, left, served: BTreeSet::new(), ended: BTreeSet::new() });
+    let controller = Controller {
+        sweep,
+        job,
+        files,
+        working_directory: &inputs.working_directory,
+        limits,
+        stop,
+        state,
+        begun: Instant::now(),
+    };
+    let ended = match controller.is_over() {
+        true => Ok(()),
+        false => submit(submission).and_then(|()| thread::scope(|scope| controller.follow(scope))),
+    };
+    remove_or_warn(job);
+    let State { mut shared, left, .. } =
+        controller.state.into_inner().unwrap_or_else(PoisonError::into_inner);
+    shared.left = left.into_iter().filter(|(_, test)| shared.is_wanted(test, sweep.max_anomalies)).collect();
+    // Ctrl-C also ends kubectl.
+    shared.failure = shared.failure.or(ended.err().filter(|_| !stop.load(Ordering::Relaxed)));
+    Ok(shared)
+}
+
+fn look(job: &Job) -> Result<Status, HarnessError> {
+    let arguments = ["get", "jobs.batch,pods", &format!("--selector={LABEL}={}", job.name)];
+    job.kubectl.json(&format!("get the Job {}", job.name), &arguments, "").map(|objects| Status::of(&objects))
+}
+
+/// Creates the Job and its Secret, unless the Job of an earlier attempt still runs.
+fn submit(Submission { job, inputs, manifest, .. }: &Submission) -> Result<(), HarnessError> {
+    let status = look(job)?;
+    let create = |what: &str, object: String| {
+        job.kubectl.json(&format!("create the {what}"), &["create", "--filename=-"], &object)
+    };
+    let (uid, verb) = match status.uid.filter(|_| !status.has_ended) {
+        Some(uid) => (uid, "attached to"),
+        None => {
+            remove(job)?;
+            (
+                create("Job", manifest.to_string())?["metadata"]["uid"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned(),
+                "submitted",
+            )
+        }
+    };
+    let secret =
+        manifest::secret(job, &inputs.passwords, &uid).map(|secret| create("Secret", secret.to_string()));
+    if let Some(Err(error)) =
+        secret.filter(|created| created.as_ref().is_err_and(|error| !error.why.contains("AlreadyExists")))
+    {
+        return Err(error);
+    }
+    terminal::warn(&format!(
+        "{verb} the Job {} with {} parts in {}",
+        job.name,
+        job.parts,
+        job.kubectl.place()
+    ));
+    Ok(())
+}
+
+/// Removes the Job with the label of this sweep, if there is one. Kubernetes first removes its pods and its Secret.
+fn remove(job: &Job) -> Result<(), HarnessError> {
+    let arguments =
+        ["delete", "jobs.batch", &format!("--selector={LABEL}={}", job.name), "--cascade=foreground"];
+    job.kubectl.text(&format!("remove the Job {}", job.name), &arguments, "").map(drop)
+}
+
+fn remove_or_warn(job: &Job) {
+    progress::show(&format!("removing the Job {}", job.name));
+    let removed = remove(job);
+    progress::show("");
+    if let Err(error) = removed {
+        let advice = format!("It expires by itself. To remove it now: kubectl delete job {}", job.name);
+        terminal::warn(&error.advise(advice).to_string());
+    }
+}
+
+/// What the connections to pods share.
+struct State {
+    shared: Shared,
+    /// The tests without a result, by their numbers, and without passwords.
+    left: BTreeMap<usize, Vec<String>>,
+    /// The parts with a connection that works.
+    served: BTreeSet<usize>,
+    ended: BTreeSet<usize>,
+}
+
+struct Controller<'c> {
+    sweep: &'c Sweep,
+    job: &'c Job,
+    /// The archive with the files of the tests.
+    files: Option<File>,
+    working_directory: &'c Path,
+    limits: Limits,
+    stop: &'c AtomicBool,
+    state: Mutex<State>,
+    begun: Instant,
+}
+
+/// A process of `kubectl exec`, and the thread that talks to it. Dropping it ends both.
+struct Connection<'s> {
+    pod: String,
+    process: Child,
+    errors: File,
+    thread: Option<ScopedJoinHandle<'s, io::Result<()>>>,
+}
+
+impl Drop for Connection<'_> {
+    fn drop(&mut self) {
+        let _ended = self.process.kill().and_then(|()| self.process.wait());
+    }
+}
+
+impl Connection<'_> {
+    /// Returns whether the connection has ended. If it broke, that becomes the `obstacle`.
+    fn has_ended(&mut self, obstacle: &mut Option<HarnessError>) -> bool {
+        if let Some(Ok(Err(error))) =
+            self.thread.take_if(|thread| thread.is_finished()).map(ScopedJoinHandle::join)
+        {
+            let errors = kubectl::written(&mut self.errors).unwrap_or_default();
+            let why = if errors.is_empty() { error.to_string() } else { kubectl::cause(&errors) };
+            *obstacle = Some(HarnessError::new(format!("connect to the pod {}", self.pod), why));
+            return true;
+        }
+        // The confirmation of the last results must reach the pod.
+        self.thread.is_none() && !matches!(self.process.try_wait(), Ok(None))
+    }
+}
+
+/// The wait for pods.
+struct Wait {
+    /// When a part was last served, and whether one ever was.
+    since: Instant,
+    has_served: bool,
+    /// Why the last connection broke, unless one has worked since.
+    broken: Option<HarnessError>,
+    /// The causes that were printed.
+    printed: BTreeSet<String>,
+}
+
+impl<'c> Controller<'c> {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_over(&self) -> bool {
+        let state = self.state();
+        self.stop.load(Ordering::Relaxed)
+            || state.shared.failure.is_some()
+            || state.ended.len() == usize::from(self.job.parts)
+            || self.limits.fail_fast && state.shared.invalid > 0
+            || state.served.is_empty()
+                && self.limits.time_budget.is_some_and(|budget| self.begun.elapsed() >= budget)
+            || !state.left.values().any(|test| state.shared.is_wanted(test, self.sweep.max_anomalies))
+    }
+
+    /// Keeps a connection to each running pod until the sweep is over.
+    fn follow<'s>(&'s self, scope: &'s Scope<'s, '_>) -> Result<(), HarnessError> {
+        let mut connections: BTreeMap<usize, Connection<'s>> = BTreeMap::new();
+        let mut wait =
+            Wait { since: Instant::now(), has_served: false, broken: None, printed: BTreeSet::new() };
+        let (mut looked, mut changed) = (Instant::now(), Instant::now());
+        while !self.is_over() {
+            thread::sleep(POLL_INTERVAL);
+            let before = connections.len();
+            connections.retain(|_, connection| !connection.has_ended(&mut wait.broken));
+            if connections.len() < before || connections.is_empty() {
+                changed = Instant::now();
+            }
+            self.show_progress();
+            if looked.elapsed() < LOOKS[usize::from(changed.elapsed() > LOOKS[1])] || self.is_over() {
+                continue;
+            }
+            let status = look(self.job);
+            looked = Instant::now();
+            if let Ok(status) = &status {
+                // The node of a pod may vanish without closing its connection.
+                connections.retain(|part, it| status.running.get(part) == Some(&it.pod));
+                self.state().ended.extend(&status.succeeded);
+                for (part, pod) in &status.running {
+                    if !connections.contains_key(part) && !self.state().ended.contains(part) {
+                        connections.insert(*part, self.connect(scope, *part, pod)?);
+                        changed = Instant::now();
+                    }
+                }
+            }
+            if self.has_ended(status, &mut wait)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn show_progress(&self) {
+        let State { shared, served, ended, .. } = &*self.state();
+        let parts = format!("{} parts run, {} of {} have ended", served.len(), ended.len(), self.job.parts);
+        progress::show(&format!("{}; {parts}", shared.progress(self.sweep.left.len(), self.begun)));
+    }
+
+    /// Returns whether the Job is complete.
+    ///
+    /// # Errors
+    /// If it has failed, or its pods have not run for too long for a cause that waiting does not remove.
+    fn has_ended(&self, status: Result<Status, HarnessError>, wait: &mut Wait) -> Result<bool, HarnessError> {
+        if !self.state().served.is_empty() {
+            (wait.since, wait.has_served, wait.broken) = (Instant::now(), true, None);
+        }
+        let is_late = wait.since.elapsed() > PATIENCE;
+        let status = match status {
+            Ok(Status { failure: Some(failure), .. }) => return Err(failure),
+            Ok(Status { uid: None, .. }) => {
+                return Err(HarnessError::new("run the pods", "their Job was deleted"));
+            }
+            Ok(status) => status,
+            Err(error) => Status { obstacle: Some(error), ..Status::default() },
+        };
+        let broken = wait.broken.clone().filter(|_| !status.running.is_empty());
+        let events = if is_late { events(&self.job.kubectl, &self.job.name) } else { Events::default() };
+        // A cluster that had room for a pod will have room again, and the warnings of pods that ran are old.
+        let unscheduled = status.unscheduled.clone().filter(|_| !events.is_scaling);
+        let at_start = events.warning.or(unscheduled).filter(|_| !wait.has_served);
+        let notice = match status.obstacle.or(broken).or(at_start) {
+            Some(obstacle) if is_late => return Err(obstacle),
+            Some(obstacle) if wait.has_served => obstacle.why,
+            _ if is_late => {
+                status.unscheduled.map_or_else(|| "they are being created".to_owned(), |error| error.why)
+            }
+            _ => return Ok(status.has_ended),
+        };
+        if wait.printed.insert(notice.clone()) {
+            terminal::warn(&format!("waiting for pods: {notice}"));
+        }
+        if is_late {
+            // The list of events may be long, so it is not read at each look.
+            wait.since += LOOKS[1];
+        }
+        Ok(status.has_ended)
+    }
+
+    fn connect<'s>(
+        &'s self,
+        scope: &'s Scope<'s, '_>,
+        part: usize,
+        pod: &str,
+    ) -> Result<Connection<'s>, HarnessError> {
+        let start = || {
+            let arguments =
+                ["exec", "--stdin", pod, "--container", CONTAINER, "--", "tribunal", pod::CONNECT];
+            let (mut command, errors) = (self.job.kubectl.command(&arguments), tempfile::tempfile()?);
+            // Nothing else would end it if this process is killed.
+            linux::process::signal_on_parent_exit(&mut command, signal_hook::consts::SIGKILL);
+            let mut process =
+                command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
+            let (output, input) =
+                process.stdin.take().zip(process.stdout.take()).ok_or(io::ErrorKind::BrokenPipe)?;
+            let thread = thread::Builder::new().spawn_scoped(scope, move || {
+                let served = self.serve(part, BufReader::new(input), output);
+                self.state().served.remove(&part);
+                served
+            })?;
+            io::Result::Ok(Connection { pod: pod.to_owned(), process, errors, thread: Some(thread) })
+        };
+        start().map_err(|error| HarnessError::new("start kubectl exec", error))
+    }
+
+    /// Sends a pod the tests of its part, and records their results.
+    fn serve(
+        &self,
+        part: usize,
+        mut input: BufReader<ChildStdout>,
+        mut output: ChildStdin,
+    ) -> io::Result<()> {
+        loop {
+            match messages::receive(&mut input)? {
+                (Report::Ready { is_assigned }, _) => {
+                    self.state().served.insert(part);
+                    messages::send(
+                        &mut output,
+                        &self.assignment(part),
+                        self.files.as_ref().filter(|_| !is_assigned),
+                    )?;
+                }
+                (Report::Result(number, line), store) => self.record(number, *line, store),
+                (Report::Alive, _) => {}
+                (Report::End(failure), _) => {
+                    let mut state = self.state();
+                    let failure = failure.map(|(doing, why, advice)| HarnessError { doing, why, advice });
+                    state.shared.failure = state.shared.failure.take().or(failure);
+                    drop(state);
+                    // A pod that does not get this stays, and is connected again.
+                    output.write_all(b"\n")?;
+                    io::copy(&mut input, &mut io::sink())?;
+                    self.state().ended.insert(part);
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    fn assignment(&self, part: usize) -> Assignment {
+        let State { shared, left, .. } = &*self.state();
+        let is_its = |(number, test): &(&usize, &Vec<String>)| {
+            self.job.part_of(**number) == part && shared.is_wanted(test, self.sweep.max_anomalies)
+        };
+        let time_budget = self.limits.time_budget.map(|budget| budget.saturating_sub(self.begun.elapsed()));
+        Assignment {
+            max_anomalies: self.sweep.max_anomalies,
+            tests: left.iter().filter(is_its).map(|(number, test)| (*number, test.clone())).collect(),
+            limits: Limits { jobs: Some(self.job.threads), time_budget, ..self.limits },
+            working_directory: self.working_directory.to_owned(),
+        }
+    }
+
+    /// Records the result of a test, unless it has one.
+    fn record(&self, number: usize, line: TestLine, store: Option<File>) {
+        let mut state = self.state();
+        let Some(test) = state.left.get(&number).filter(|test| **test == line.test).cloned() else { return };
+        let keep = |(store, run): (File, &Path)| {
+            let failed = |error| {
+                HarnessError::new(format!("store a run in {}", self.sweep.directory.display()), error)
+            };
+            received_run::keep(store, run, &self.sweep.spec(number, &test)?).map_err(failed)
+        };
+        match store.zip(line.run.as_deref()).map(keep).transpose() {
+            Ok(run) => {
+                state.left.remove(&number);
+                self.sweep.finish(&mut state.shared, (number, test), Ok(TestLine { run, ..line }), false);
+            }
+            Err(error) => state.shared.failure = state.shared.failure.take().or(Some(error)),
+        }
+    }
+}
+
+/// Returns what the events of a Job show; nothing if the user may not read them.
+fn events(kubectl: &Kubectl, job: &str) -> Events {
+    kubectl
+        .json("get events", &["get", "events"], "")
+        .map(|events| Events::of(&events, job))
+        .unwrap_or_default()
+}

@@ -1,0 +1,152 @@
+//! What the tests of a sweep need in a pod: files, passwords, rights and memory.
+
+use super::pod;
+use crate::cli::sweep::plan::Specs;
+use crate::spec::{Target, TestSpec, compose, passwords, programs, setup};
+use cluster::HarnessError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::path::{Path, PathBuf};
+use systems::SystemSpec;
+
+/// The directories whose contents a pod needs from its image.
+const OF_IMAGE: [&str; 12] = [
+    "/bin",
+    "/dev",
+    "/etc",
+    "/lib",
+    "/lib64",
+    "/proc",
+    "/sbin",
+    "/sys",
+    "/usr/bin",
+    "/usr/lib",
+    "/usr/local/bin",
+    pod::DIRECTORY,
+];
+
+/// The memory that a pod requests for a test, in MiB: in the simulator, with real processes, and in a virtual machine.
+const MEMORY_MIB: [u64; 3] = [256, 1024, 4096];
+
+/// What a pod may do. Each includes those before it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rights {
+    #[default]
+    None,
+    /// To run programs in virtual time, which takes system calls that the default profile of seccomp forbids.
+    Tracing,
+    Namespaces,
+}
+
+/// What the tests of a sweep need in a pod. Files have the same paths there as here, so that the commands of runs hold here, too.
+#[derive(Debug, Default)]
+pub struct Inputs {
+    /// The files, links and empty directories to send.
+    pub files: BTreeSet<PathBuf>,
+    /// The directories for them, of which none contains another.
+    pub directories: Vec<PathBuf>,
+    pub working_directory: PathBuf,
+    /// The passwords, by the environment variables from which a test takes them.
+    pub passwords: BTreeMap<String, String>,
+    pub rights: Rights,
+    /// The memory for each test that runs at a time.
+    pub memory_mib: u64,
+}
+
+impl Inputs {
+    /// Collects the needs of these tests. `store` is the directory for runs, which is not sent.
+    ///
+    /// # Errors
+    /// If a test cannot run in a pod, or one of its files cannot be read.
+    pub fn of(specs: &Specs, store: &Path) -> Result<Inputs, HarnessError> {
+        let mut inputs = Inputs::default();
+        for spec in specs.values() {
+            inputs.add(spec.clone()?, store)?;
+        }
+        let mut directories = std::mem::take(&mut inputs.directories);
+        directories.sort();
+        directories.dedup_by(|inner, outer| inner.starts_with(outer));
+        // Every pod has an empty /tmp.
+        directories.retain(|directory| !directory.starts_with("/tmp"));
+        if let Some(directory) =
+            directories.iter().find(|it| OF_IMAGE.iter().any(|own| Path::new(own).starts_with(it)))
+        {
+            let why = "it would hide the files that their image has there";
+            let error = HarnessError::new(format!("send {} to pods", directory.display()), why);
+            return Err(error.advise(
+                "Put the definition and the other files of the tests into a directory of their own.",
+            ));
+        }
+        let working_directory = match inputs.files.is_empty() {
+            true => PathBuf::from("/tmp"),
+            false => {
+                env::current_dir().map_err(|error| HarnessError::new("find the working directory", error))?
+            }
+        };
+        if let Some(path) =
+            directories.iter().chain([&working_directory]).find(|path| path.to_str().is_none())
+        {
+            return Err(HarnessError::new(
+                format!("send {} to pods", path.display()),
+                "its path is not UTF-8",
+            ));
+        }
+        Ok(Inputs { directories, working_directory, ..inputs })
+    }
+
+    fn add(&mut self, mut spec: TestSpec, store: &Path) -> Result<(), HarnessError> {
+        let has_image = spec.on.engine().is_some_and(|engine| engine.image.is_some());
+        if has_image
+            || matches!(spec.on, Target::Docker(_) | Target::Ssh(_))
+            || compose::is_project(&spec.system)
+        {
+            let why = "pods have no container engine, and would share the hosts of --on ssh";
+            return Err(HarnessError::new(
+                format!("test {} in pods with --on {}", spec.system, spec.on.name()),
+                why,
+            )
+            .advise(
+                "Put the system's programs into the image of --kubernetes, and use --on netns, local or vm.",
+            ));
+        }
+        if passwords::hide(&spec.command) != spec.command {
+            let error = HarnessError::new("send the command after -- to pods", "it has a password");
+            return Err(error.advise(
+                "Let it read an environment variable, which --pod FILE sets from a Secret of yours.",
+            ));
+        }
+        if let SystemSpec::Defined(definition) = setup::system(&spec)? {
+            let failed =
+                |error| HarnessError { doing: format!("send the files of {} to pods", spec.system), ..error };
+            let files = vm::files_of_definition(&definition, store).map_err(failed)?;
+            self.directories.extend(files.iter().filter_map(|file| Some(file.parent()?.to_owned())));
+            self.files.extend(files);
+        }
+        // A link to a file leads to where its directory is sent.
+        let system = systems::names_file(&spec.system).then(|| PathBuf::from(&spec.system));
+        for file in spec.files().into_iter().map(|(file, _)| file.clone()).chain(system) {
+            let real = file
+                .canonicalize()
+                .map_err(|error| HarnessError::new(format!("read {}", file.display()), error))?;
+            if real.is_file() {
+                self.directories.extend(real.parent().map(Path::to_owned));
+                self.files.insert(real);
+            }
+        }
+        for (variable, password) in passwords::variables(&spec) {
+            if *self.passwords.entry(variable.clone()).or_insert_with(|| password.clone()) != password {
+                let why = format!("its tests have different passwords, but a pod has only one {variable}");
+                return Err(HarnessError::new("run this suite in pods", why)
+                    .advise("Split it into a suite for each."));
+            }
+        }
+        self.rights = self.rights.max(match (programs::is_program(&spec.system), &spec.on) {
+            (true, Target::Sim(_) | Target::Auto) => Rights::Tracing,
+            (_, Target::Netns | Target::Auto) => Rights::Namespaces,
+            _ => Rights::None,
+        });
+        let kind = if spec.on.is_vm() { 2 } else { usize::from(!spec.on.is_sim()) };
+        self.memory_mib = self.memory_mib.max(MEMORY_MIB[kind]);
+        Ok(())
+    }
+}

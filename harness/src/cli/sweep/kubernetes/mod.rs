@@ -1,0 +1,215 @@
+//! `tribunal sweep --kubernetes`: runs the tests of a sweep in the pods of one indexed Job.
+//!
+//! Kubernetes schedules and replaces the pods. The controller, which is the user's command, connects to each running pod with
+//! `kubectl exec`. It sends the tests of the pod's part that have no result yet, and receives results and runs. So no volume is
+//! shared, and the only record of a sweep is its usual directory. A pod goes on without the controller, and exits only when its
+//! results are in that directory. Logs could not carry them: they are rotated, and vanish with the pod.
+
+mod controller;
+mod inputs;
+mod kubectl;
+mod manifest;
+mod messages;
+pub mod pod;
+mod received_run;
+mod status;
+
+use super::plan::SweepPlan;
+use crate::cli::args::{MoreSweepArgs, SweepArgs};
+use crate::store::seal::seal;
+use cluster::HarnessError;
+pub(super) use controller::run;
+use history::formats::decode_text;
+use inputs::Inputs;
+use kubectl::Kubectl;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fs;
+use std::hash::{BuildHasher, RandomState};
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// The name of the file in the directory of a sweep that names its Job.
+const FILE: &str = "kubernetes.json";
+
+/// The default number of parts.
+const DEFAULT_PARTS: u16 = 4;
+
+/// The Job of a sweep, as in `kubernetes.json`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Job {
+    /// The name of the Job and its Secret, and the value of the label of everything that belongs to it.
+    name: String,
+    image: String,
+    parts: u16,
+    /// The number of tests that a pod runs at the same time.
+    threads: u16,
+    /// The text of `--pod`.
+    patch: Option<String>,
+    kubectl: Kubectl,
+}
+
+/// The contents of [`FILE`]. With a seal, a copied directory can neither submit nor remove a Job.
+#[derive(Serialize, Deserialize)]
+struct JobFile {
+    #[serde(flatten)]
+    job: Job,
+    seal: String,
+}
+
+/// A sweep that runs on Kubernetes.
+pub(super) struct Submission {
+    job: Job,
+    /// The Job of an earlier attempt, if the user has chosen other options since.
+    replaced: Option<Job>,
+    inputs: Inputs,
+    /// The Job for `kubectl create`.
+    manifest: Value,
+}
+
+impl Submission {
+    /// Returns the submission that the options or the resumed sweep request, if any.
+    ///
+    /// # Errors
+    /// If these tests cannot run in pods, or a file cannot be read.
+    pub fn of(
+        args: &SweepArgs,
+        more: &MoreSweepArgs,
+        plan: &SweepPlan,
+    ) -> Result<Option<Submission>, HarnessError> {
+        let (stored, threads) = (args.resume.as_deref().map_or(Ok(None), Job::read), args.jobs);
+        let (job, replaced) = match &more.kubernetes {
+            None => match stored? {
+                Some(job) if threads.is_some_and(|threads| threads != job.threads) => {
+                    let error = HarnessError::new("use --jobs", "the pods of this sweep have another number");
+                    return Err(error.advise("Add --kubernetes IMAGE to replace its Job."));
+                }
+                Some(job) => (job, None),
+                None => return Ok(None),
+            },
+            Some(image) => {
+                let (new, stored) = (Job::new(image, more, threads)?, stored.unwrap_or_default());
+                // The same options attach to the same Job.
+                match stored {
+                    Some(job) if job == Job { name: job.name.clone(), ..new.clone() } => (job, None),
+                    stored => (new, stored),
+                }
+            }
+        };
+        let inputs = Inputs::of(&plan.combinations(<[String]>::to_vec), &args.store)?;
+        let manifest = manifest::job(&job, &inputs);
+        let manifest = match &job.patch {
+            Some(patch) => manifest::patched(manifest, patch)?,
+            None => manifest,
+        };
+        Ok(Some(Submission { job, replaced, inputs, manifest }))
+    }
+
+    /// Returns what would be submitted as text, without passwords.
+    pub fn describe(&self) -> String {
+        let hidden = self.inputs.passwords.keys().map(|name| (name.clone(), "…".to_owned())).collect();
+        let items = [Some(self.manifest.clone()), manifest::secret(&self.job, &hidden, "(that of the Job)")];
+        format!(
+            "{:#}\n",
+            json!({"apiVersion": "v1", "kind": "List", "items": Vec::from_iter(items.iter().flatten())})
+        )
+    }
+
+    /// Checks that the cluster can be reached and permits everything that the sweep does.
+    ///
+    /// # Errors
+    /// If it does not.
+    pub fn check_rights(&self) -> Result<(), HarnessError> {
+        self.job.kubectl.check_rights(!self.inputs.passwords.is_empty())
+    }
+}
+
+impl Job {
+    fn new(image: &str, more: &MoreSweepArgs, threads: Option<u16>) -> Result<Job, HarnessError> {
+        let read = |file: &Path| {
+            let text =
+                fs::read(file).map_err(|error| error.to_string()).and_then(|bytes| decode_text(&bytes));
+            text.map_err(|why| HarnessError::new(format!("read {}", file.display()), why))
+        };
+        Ok(Job {
+            name: format!("tribunal-{:016x}", RandomState::new().hash_one(image)),
+            image: image.to_owned(),
+            parts: more.parts.unwrap_or(DEFAULT_PARTS),
+            threads: threads.unwrap_or(1),
+            patch: more.pod.as_deref().map(read).transpose()?,
+            kubectl: if more.dry_run { Kubectl::default() } else { Kubectl::current()? },
+        })
+    }
+
+    /// Returns the part of the test with this number. The parts take turns in a rotating order, so that each gets every combination.
+    fn part_of(&self, number: usize) -> usize {
+        let parts = usize::from(self.parts);
+        (number + number / parts) % parts
+    }
+
+    fn seal(&self, sweep: &Path) -> String {
+        seal(sweep, &json!(self).to_string())
+    }
+
+    /// Reads the Job of the sweep in this directory; `None` if it has none.
+    fn read(sweep: &Path) -> Result<Option<Job>, HarnessError> {
+        let path = sweep.join(FILE);
+        let failed = |why: String| {
+            HarnessError::new(format!("use {}", path.display()), why).advise(
+                "Add --kubernetes IMAGE to submit a new Job, or delete the file to continue on this machine.",
+            )
+        };
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(|error| failed(error.to_string()))?,
+        };
+        let JobFile { job, seal } =
+            serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))?;
+        match seal == job.seal(sweep) {
+            true => Ok(Some(job)),
+            false => {
+                Err(failed("it was copied or changed, so its Job may belong to another sweep".to_owned()))
+            }
+        }
+    }
+
+    fn write(&self, sweep: &Path) -> Result<(), HarnessError> {
+        let (path, file) = (sweep.join(FILE), JobFile { job: self.clone(), seal: self.seal(sweep) });
+        messages::write_at_once(&path, &file)
+            .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    pub fn job(parts: u16) -> Job {
+        let (name, image) = ("tribunal-1".to_owned(), "example/tribunal:1".to_owned());
+        Job { name, image, parts, threads: 1, patch: None, kubectl: Kubectl::default() }
+    }
+
+    #[test]
+    fn each_part_gets_as_many_tests_and_each_of_as_many_combinations() {
+        for parts in 1..=8 {
+            let (job, parts) = (job(parts), usize::from(parts));
+            let pairs = (0..parts * parts).map(|number| (job.part_of(number), number % parts));
+            assert_eq!(pairs.collect::<BTreeSet<_>>().len(), parts * parts);
+        }
+    }
+
+    #[test]
+    fn the_job_of_a_copied_or_changed_directory_is_refused() {
+        let [sweep, copy] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        assert_eq!(Job::read(sweep.path()), Ok(None));
+        job(3).write(sweep.path()).unwrap();
+        assert_eq!(Job::read(sweep.path()), Ok(Some(job(3))));
+        let text = fs::read_to_string(sweep.path().join(FILE)).unwrap();
+        fs::write(copy.path().join(FILE), &text).unwrap();
+        fs::write(sweep.path().join(FILE), text.replace("tribunal-1", "tribunal-2")).unwrap();
+        for directory in [sweep, copy] {
+            assert!(Job::read(directory.path()).unwrap_err().why.contains("copied or changed"));
+        }
+    }
+}

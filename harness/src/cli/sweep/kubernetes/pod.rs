@@ -1,0 +1,165 @@
+//! The two processes of Tribunal in a pod: the one that runs the tests of a part, and the one that `kubectl exec` starts for the
+//! controller. They share files, so the tests do not depend on the connection.
+
+use super::messages::{self, Assignment, Report};
+use crate::cli::exit::Exit;
+use crate::cli::sweep::results::{self, ResultsFile, TestLine};
+use crate::cli::sweep::{Sweep, kept_runs, plan};
+use crate::cli::terminal::{self, signals};
+use cluster::HarnessError;
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::env;
+use std::ffi::OsString;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// The first argument of the program in a pod. The version of the controller follows.
+pub const COMMAND: &str = "sweep-part";
+/// The only argument of the process that talks to the controller.
+pub const CONNECT: &str = "sweep-connect";
+/// The directory of the part in its pod.
+pub const DIRECTORY: &str = "/tribunal-sweep";
+/// The exit code of a pod that must not be replaced: that of [`Exit::Usage`].
+pub const GIVEN_UP: u8 = 254;
+
+/// The files in [`DIRECTORY`]: the [`Assignment`]; the [`Report::End`]; one that shows that the controller has recorded everything; and one
+/// that is written regularly while it is connected.
+const ASSIGNMENT: &str = "assignment.json";
+const END: &str = "end.json";
+const RELEASED: &str = "released";
+const CONTACT: &str = "contact";
+
+/// How long a pod that runs no test waits for the controller.
+const PATIENCE: Duration = Duration::from_secs(24 * 3600);
+const ALIVE_INTERVAL: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Runs as a process of a pod, if these arguments of the program request it.
+pub fn execute(arguments: &[OsString]) -> Option<Exit> {
+    let directory = Path::new(DIRECTORY);
+    match arguments {
+        [_, command, version] if command == COMMAND => {
+            terminal::start_logging();
+            Some(
+                run(directory, &version.to_string_lossy())
+                    .unwrap_or_else(|error| terminal::fail(&error, Exit::Usage)),
+            )
+        }
+        [_, command] if command == CONNECT => {
+            let ended = connect(directory, &mut io::stdin().lock(), &mut io::stdout().lock());
+            let failed =
+                |error| terminal::fail(&HarnessError::new("serve the controller", error), Exit::Harness);
+            Some(ended.map_or_else(failed, |()| Exit::Valid))
+        }
+        _ => None,
+    }
+}
+
+/// Waits for the assignment, runs its tests, and waits until the controller has their results. After SIGTERM the pod fails, so that
+/// Kubernetes replaces it.
+fn run(directory: &Path, version: &str) -> Result<Exit, HarnessError> {
+    let own = env!("CARGO_PKG_VERSION");
+    if version != own {
+        return Err(HarnessError::new(
+            "run this part",
+            format!("the image has Tribunal {own}, not {version}"),
+        ));
+    }
+    let stop = signals::stop_flag()?;
+    let failed = |error| HarnessError::new(format!("use {}", directory.display()), error);
+    if !wait_for(directory, ASSIGNMENT, &stop)? {
+        return Ok(Exit::Harness);
+    }
+    let Assignment { tests, max_anomalies, limits, working_directory } =
+        read(&directory.join(ASSIGNMENT)).map_err(failed)?;
+    let entered =
+        fs::create_dir_all(&working_directory).and_then(|()| env::set_current_dir(&working_directory));
+    entered.map_err(|error| HarnessError::new(format!("enter {}", working_directory.display()), error))?;
+    terminal::print(&format!("{} tests\n", tests.len()));
+    let combinations: BTreeSet<&[String]> =
+        tests.iter().map(|(_, test)| results::combination(test)).collect();
+    let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), <[String]>::to_vec);
+    let (directory, file) = (directory.to_owned(), ResultsFile::open(directory)?);
+    let sweep =
+        Sweep { directory, file, left: tests.into(), specs, max_anomalies, first_seeds: Mutex::default() };
+    let directory = &sweep.directory;
+    let failure = sweep.run_here(limits, &stop).map_or_else(Some, |state| state.failure);
+    if !stop.load(Ordering::Relaxed) {
+        let end = Report::End(failure.map(|error| (error.doing, error.why, error.advice)));
+        messages::write_at_once(&directory.join(END), &end).map_err(failed)?;
+    }
+    Ok(if wait_for(directory, RELEASED, &stop)? { Exit::Valid } else { Exit::Harness })
+}
+
+/// Waits until a file exists, or `stop` is true. Returns whether it exists.
+fn wait_for(directory: &Path, name: &str, stop: &AtomicBool) -> Result<bool, HarnessError> {
+    let begun = Instant::now();
+    while !directory.join(name).exists() {
+        if stop.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let contact = fs::metadata(directory.join(CONTACT)).and_then(|file| file.modified());
+        if begun.elapsed() > PATIENCE
+            && contact.ok().and_then(|time| time.elapsed().ok()).is_none_or(|ago| ago > PATIENCE)
+        {
+            return Err(HarnessError::new("run this part", "`tribunal sweep` has not connected for a day"));
+        }
+        sleep(POLL_INTERVAL);
+    }
+    Ok(true)
+}
+
+fn read<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
+    Ok(serde_json::from_slice(&fs::read(path)?)?)
+}
+
+/// Takes the assignment from the controller, and sends the results that it lacks until the part has ended.
+fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Write) -> io::Result<()> {
+    let is_assigned = directory.join(ASSIGNMENT).exists();
+    messages::send(output, &Report::Ready { is_assigned }, None)?;
+    let (assignment, files): (Assignment, _) = messages::receive(input)?;
+    if !is_assigned {
+        files.map_or(Ok(()), |files| messages::unpack(files, Path::new("/")))?;
+        messages::write_at_once(&directory.join(ASSIGNMENT), &assignment)?;
+    }
+    let mut wanted: BTreeMap<Vec<String>, usize> =
+        assignment.tests.into_iter().map(|(number, test)| (test, number)).collect();
+    let file = OpenOptions::new().read(true).append(true).create(true).open(directory.join(results::FILE))?;
+    let (mut results, mut line, mut alive) = (BufReader::new(file), Vec::new(), None::<Instant>);
+    loop {
+        // The results before it are complete once this exists.
+        let end = read::<Report>(&directory.join(END));
+        while results.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
+            let result: TestLine = serde_json::from_slice(&std::mem::take(&mut line))?;
+            if let Some(number) = wanted.remove(&result.test) {
+                let store = result
+                    .run
+                    .as_ref()
+                    .map(|_| pack_store(&kept_runs::store_of(directory, number)))
+                    .transpose()?;
+                messages::send(output, &Report::Result(number, Box::new(result)), store.as_ref())?;
+            }
+        }
+        if let Ok(end) = end {
+            messages::send(output, &end, None)?;
+            // Without the confirmation, the controller connects again.
+            return input.read_exact(&mut [0]).and_then(|()| fs::write(directory.join(RELEASED), ""));
+        }
+        if alive.is_none_or(|alive| alive.elapsed() > ALIVE_INTERVAL) {
+            messages::send(output, &Report::Alive, None)
+                .and_then(|()| fs::write(directory.join(CONTACT), "."))?;
+            alive = Some(Instant::now());
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+fn pack_store(store: &Path) -> io::Result<File> {
+    messages::pack(store, [PathBuf::from(store)])
+}

@@ -1,0 +1,59 @@
+//! Puts a run from a pod into the directory of its sweep.
+
+use super::messages;
+use crate::spec::{Setting, TestSpec, passwords, setup, swarm};
+use crate::store::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
+use crate::store::seal;
+use serde_json::json;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Component, Path, PathBuf};
+use systems::SystemSpec;
+
+/// Unpacks the store of a test, and returns the directory of its run, which the pod has called `run`. `spec` is the test that the pod
+/// was to run, with its store here.
+///
+/// # Errors
+/// If the archive is invalid, lacks the run, or cannot be written.
+pub fn keep(archive: File, run: &Path, spec: &TestSpec) -> io::Result<PathBuf> {
+    // An earlier attempt may have been killed.
+    let _ = fs::remove_dir_all(&spec.store);
+    fs::create_dir_all(&spec.store)?;
+    messages::unpack(archive, &spec.store)?;
+    // Such as raft-register/20260314T092653.589.
+    let names: Vec<Component<'_>> = run.components().rev().take(2).collect();
+    let path = spec.store.join(names.iter().rev().collect::<PathBuf>());
+    if !path.canonicalize()?.starts_with(spec.store.canonicalize()?) {
+        return Err(io::Error::other(format!("{} is not in the store of its test", run.display())));
+    }
+    // A link in its place would lead the seal to another file.
+    let is_plain = path.join("test.json").symlink_metadata().is_ok_and(|file| file.is_file());
+    let directory = RunDirectory { path };
+    let definition = fs::read_to_string(directory.path.join(DEFINITION_FILE)).unwrap_or_default();
+    let test = directory.read_test_file().ok().flatten();
+    if let Some(test) = test.filter(|test| is_plain && starts_the_same(test, &definition, spec)) {
+        let seal = Some(seal::seal_of_run(&directory.path, &test.reproduce, &definition));
+        directory.write_json("test.json", &TestFile { seal, ..test }).map_err(io::Error::other)?;
+    }
+    Ok(directory.path)
+}
+
+/// Returns whether a run starts only the programs that the user has requested, so that it can be repeated here without a question.
+fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> bool {
+    let (Some(mut recorded), Ok(system)) = (test.spec(), setup::system(requested)) else { return false };
+    let mut drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());
+    let source = if let SystemSpec::Defined(defined) = &system { &defined.source[..] } else { "" };
+    // Their serialisation hides passwords.
+    let are_among = |some: &[Setting], all: &[Setting]| {
+        some.iter().all(|one| all.iter().any(|it| json!(it) == json!(one)))
+    };
+    let is_same_system = recorded.system == drawn.system
+        || Path::new(&drawn.system).canonicalize().is_ok_and(|file| file == Path::new(&recorded.system));
+    is_same_system
+        && definition == source
+        && recorded.command == passwords::hide(&drawn.command)
+        && are_among(&recorded.set, &drawn.set)
+        && are_among(&recorded.client_option, &drawn.client_option)
+        && recorded.on.engine() == drawn.on.engine()
+        && (recorded.on.name() == drawn.on.name() || drawn.on.name() == "auto" && recorded.on.name() != "ssh")
+}

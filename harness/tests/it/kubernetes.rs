@@ -1,0 +1,310 @@
+//! `sweep --kubernetes`: its manifest, and sweeps on a real API server, scheduler and kubelet (`scripts/kubernetes-node`).
+
+use crate::test_program::{ProgramResult, json_file, run, terminate, tribunal, wait_at_most};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use tempfile::TempDir;
+
+const IMAGE: &str = concat!("tribunal:", env!("CARGO_PKG_VERSION"));
+
+/// Makes the image of `scripts/package`, and `with-python:1`, which has this machine's Python too.
+const MAKE_IMAGES: &str = r#"
+"$1/package" --program "$TRIBUNAL_STATIC" packages && mv packages/*-image.tar tribunal.tar
+python=$(realpath /usr/bin/python3) && library=/usr/lib/$(basename "$python")
+mkdir -p root/usr/bin && cp "$TRIBUNAL_STATIC" root/usr/bin/tribunal && cp "$python" root/usr/bin/python3
+cp -L --parents /bin/sh /usr/bin/env root
+cp -rL --parents "$library" $(ldd "$python" "$library"/lib-dynload/*.so | grep -o '[[:space:]]/[^ ]*' | sort -u) root
+tar -C root -cf layer.tar .
+jq -n --arg digest "sha256:$(sha256sum layer.tar | cut -c-64)" --arg arch "$(dpkg --print-architecture)" \
+    '{architecture: $arch, os: "linux", config: {Env: ["PATH=/usr/bin"]}, rootfs: {type: "layers", diff_ids: [$digest]}}' >config.json
+echo '[{"Config": "config.json", "RepoTags": ["with-python:1"], "Layers": ["layer.tar"]}]' >manifest.json
+tar -cf python.tar manifest.json config.json layer.tar && rm -r root layer.tar packages"#;
+
+/// A cluster of one node, which ends with this value.
+struct Cluster {
+    node: Child,
+    directory: TempDir,
+}
+
+impl Cluster {
+    fn start() -> Cluster {
+        let (directory, scripts) =
+            (TempDir::new_in("/var/tmp").unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts"));
+        let made = Command::new("sh")
+            .args(["-ec", MAKE_IMAGES, "sh"])
+            .arg(&scripts)
+            .current_dir(&directory)
+            .status();
+        assert!(made.unwrap().success(), "TRIBUNAL_STATIC must be set: see .ci/static");
+        let mut node = Command::new(scripts.join("kubernetes-node"));
+        node.args([".", "tribunal.tar", "python.tar"])
+            .current_dir(&directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        let mut cluster = Cluster { node: node.spawn().unwrap(), directory };
+        let first = BufReader::new(cluster.node.stdout.as_mut().unwrap()).lines().next();
+        assert_eq!(first.map(Result::unwrap).as_deref(), Some("ready"));
+        fs::create_dir(cluster.path("project")).unwrap();
+        cluster
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn kubectl(&self, words: &str) -> String {
+        let output = Command::new(self.path("bin/kubectl"))
+            .args(words.split(' '))
+            .current_dir(&self.directory)
+            .output();
+        let ended = ProgramResult::of(output.unwrap());
+        assert_eq!(ended.code, Some(0), "{words}: {}", ended.transcript());
+        ended.out
+    }
+
+    /// Returns a command of Tribunal in the directory `project`, with a store of this name.
+    fn command(&self, words: &str, store: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
+        command
+            .args(words.split(' '))
+            .env("TRIBUNAL_STORE", self.path(store))
+            .current_dir(self.path("project"));
+        command.env("PATH", format!("{}:/usr/bin:/bin", self.path("bin").display()));
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    fn run(&self, words: &str, store: &str) -> ProgramResult {
+        ProgramResult::of(self.command(words, store).output().unwrap())
+    }
+
+    /// Returns the directory of the only sweep in a store, once it exists.
+    fn sweep(&self, store: &str) -> Option<PathBuf> {
+        Some(fs::read_dir(self.path(store)).ok()?.next()?.unwrap().path())
+    }
+
+    fn lines(&self, store: &str) -> Vec<Value> {
+        let text = self
+            .sweep(store)
+            .and_then(|sweep| fs::read_to_string(sweep.join("results.jsonl")).ok())
+            .unwrap_or_default();
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
+    }
+
+    /// Returns the result of each seed, without what depends on the machine. Panics if one has several.
+    fn results(&self, store: &str) -> BTreeMap<u64, Value> {
+        let (lines, result) = (self.lines(store), |line: &Value| {
+            json!([line["test"], line["verdict"], line["what"], line["reach"]])
+        });
+        let results: BTreeMap<u64, Value> =
+            lines.iter().map(|line| (line["seed"].as_u64().unwrap(), result(line))).collect();
+        assert_eq!(results.len(), lines.len(), "a result is doubled");
+        results
+    }
+
+    fn await_results(&self, store: &str, count: usize) {
+        wait_at_most(600, "results arrive", || self.lines(store).len() >= count);
+    }
+
+    /// Returns the Jobs, pods and Secrets in the default namespace.
+    fn objects(&self) -> String {
+        self.kubectl("get jobs,pods,secrets --output=name")
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        // This closes its input.
+        let _ended = self.node.wait();
+    }
+}
+
+/// Returns the output of a sweep without the lines with paths.
+fn summary(ended: &ProgramResult) -> Vec<&str> {
+    ended.out.lines().filter(|line| !line.contains("/sweep-")).collect()
+}
+
+#[test]
+#[ignore = "soak: needs root, and runs Kubernetes"]
+fn soak_a_sweep_in_pods_equals_a_local_one_also_if_a_pod_and_the_controller_are_killed() {
+    let cluster = Cluster::start();
+    cluster.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
+    cluster.kubectl("create secret generic other");
+    let sweep = "sweep raft --seeds 400 --bug reads-without-quorum";
+    let [here, there] = [String::new(), format!(" --kubernetes {IMAGE} --parts 4")]
+        .map(|it| format!("{sweep}{it} -- --time-limit 10s"));
+    let (local, remote) = (cluster.run(&here, "local"), cluster.run(&there, "remote"));
+    assert_eq!((local.code, remote.code), (Some(1), Some(1)), "{}", remote.transcript());
+    assert_eq!((summary(&remote), cluster.results("remote").len()), (summary(&local), 400));
+    assert_eq!(cluster.results("remote"), cluster.results("local"));
+    assert_eq!(cluster.objects(), "secret/other\n");
+    for label in ["stored in:", "smallest:"] {
+        let line = remote.out.lines().find(|line| line.contains(label)).expect(&remote.out);
+        let replayed = cluster.run(&format!("replay {}", line.rsplit(' ').next().unwrap()), "replays");
+        assert_eq!(replayed.code, Some(1), "{}", replayed.transcript());
+    }
+
+    let mut first = cluster.command(&there, "disturbed").spawn().unwrap();
+    cluster.await_results("disturbed", 100);
+    let running = cluster.kubectl("get pods --field-selector=status.phase=Running --output=name");
+    cluster.kubectl(&format!("delete {} --now", running.lines().next().unwrap()));
+    cluster.await_results("disturbed", 200);
+    first.kill().and_then(|()| first.wait()).unwrap();
+    assert!(cluster.lines("disturbed").len() < 400);
+    let resumed =
+        cluster.run(&format!("sweep --resume {}", cluster.sweep("disturbed").unwrap().display()), "unused");
+    assert!(
+        resumed.code == Some(1) && resumed.err.contains("attached to the Job"),
+        "{}",
+        resumed.transcript()
+    );
+    assert_eq!(
+        (summary(&resumed), cluster.results("disturbed")),
+        (summary(&local), cluster.results("local"))
+    );
+    assert_eq!(cluster.objects(), "secret/other\n");
+}
+
+#[test]
+#[ignore = "soak: needs root, and runs Kubernetes"]
+fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
+    let cluster = Cluster::start();
+    assert_eq!(cluster.run("init kv", "unused").code, Some(0));
+    let (definition, client) = (cluster.path("project/kv/kv.toml"), cluster.path("project/kv/client.py"));
+    let text = fs::read_to_string(&definition).unwrap().replace(
+        "[\"python3\", \"client.py\", ",
+        "[\"python3\", \"login.py\", \"{{ settings.password }}\", ",
+    );
+    fs::write(&definition, text + "\n[settings]\npassword = \"\"\n").unwrap();
+    let login = "import sys\nassert sys.argv.pop(1)[::-1] == 'emases'\n".to_owned()
+        + &fs::read_to_string(&client).unwrap().replace("from __future__", "#");
+    fs::write(client.with_file_name("login.py"), login).unwrap();
+    let options = "--kubernetes with-python:1 --parts 2 -- --on netns --time-limit 8s --set password=sesame";
+    let sweep = cluster
+        .command(&format!("sweep kv/kv.toml --seeds 4 {options} --nemesis partition,kill,pause"), "kv")
+        .spawn()
+        .unwrap();
+    wait_at_most(120, "the Secret exists", || cluster.objects().contains("secret/"));
+    assert!(!cluster.kubectl("get jobs,pods --output=json").contains("sesame"));
+    let ended = ProgramResult::of(sweep.wait_with_output().unwrap());
+    assert!(
+        ended.code == Some(0) && ended.out.contains("4 runs: 4 valid") && ended.out.contains("partition:"),
+        "{}",
+        ended.transcript()
+    );
+    assert_eq!(cluster.objects(), "");
+    for file in fs::read_dir(cluster.sweep("kv").unwrap()).unwrap() {
+        assert!(!fs::read_to_string(file.unwrap().path()).unwrap_or_default().contains("sesame"));
+    }
+
+    // Virtual time needs no privileges. The run is shrunk and repeated here without a question.
+    cluster.kubectl("label namespace default pod-security.kubernetes.io/enforce=baseline");
+    assert_eq!(cluster.run("init --example maelstrom nodes", "unused").code, Some(0));
+    let node = cluster.path("project/nodes/echo.py");
+    fs::write(&node, fs::read_to_string(&node).unwrap().replace("= body[\"echo\"]", "= 7")).unwrap();
+    let ended = cluster.run("sweep nodes/echo.py --workload echo --seeds 1 --kubernetes with-python:1 --parts 1 -- --time-limit 3s", "echo");
+    assert!(ended.code == Some(1) && ended.out.contains("smallest:"), "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "soak: needs root, and runs Kubernetes"]
+fn soak_a_job_that_cannot_run_is_explained_and_removed() {
+    let cluster = Cluster::start();
+    cluster.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
+    let command = |words: &str| json!({"spec": {"containers": [{"name": "tribunal", "command": Vec::from_iter(words.split(' '))}]}});
+    for (name, patch) in [
+        ("nowhere", json!({"spec": {"nodeSelector": {"disk": "none"}}})),
+        ("other", command("tribunal sweep-part 9.9.9")),
+        ("older", command("tribunal unknown")),
+    ] {
+        fs::write(cluster.path("project").join(name), patch.to_string()).unwrap();
+    }
+    for (options, cause) in [
+        ("localhost/missing:1".to_owned(), "localhost/missing:1"),
+        ("localhost/pause:1".to_owned(), "executable file not found"),
+        (format!("{IMAGE} --pod nowhere"), "didn't match Pod's node affinity/selector"),
+        (format!("{IMAGE} --pod other"), "not 9.9.9"),
+        (format!("{IMAGE} --pod older"), "an older version of Tribunal"),
+        (format!("{IMAGE} -- --on netns"), "violates PodSecurity"),
+    ] {
+        let ended = cluster.run(&format!("sweep raft --parts 1 --kubernetes {options}"), "failed");
+        println!("{}", ended.err);
+        assert!(ended.code == Some(255) && ended.err.contains(cause), "{options}: {}", ended.transcript());
+        assert_eq!(cluster.objects(), "");
+    }
+
+    let sweep = cluster
+        .command(&format!("sweep raft --seeds 100000 --kubernetes {IMAGE}"), "stopped")
+        .spawn()
+        .unwrap();
+    cluster.await_results("stopped", 1);
+    terminate(&sweep);
+    let ended = ProgramResult::of(sweep.wait_with_output().unwrap());
+    assert!(ended.code == Some(2) && ended.err.contains("--resume"), "{}", ended.transcript());
+    assert_eq!(cluster.objects(), "");
+
+    // The Role of the manual has all rights that are needed.
+    let guide =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guides/kubernetes.md"))
+            .unwrap();
+    let role = guide.split("```").find(|block| block.contains("kind: Role")).unwrap();
+    fs::write(cluster.path("role.yaml"), role.trim_start_matches("yaml")).unwrap();
+    cluster.kubectl("create --filename=role.yaml");
+    cluster.kubectl("config use-context user");
+    let sweep = format!("sweep raft --seeds 2 --kubernetes {IMAGE}");
+    let ended = cluster.run(&sweep, "refused");
+    assert!(
+        ended.code == Some(255) && ended.err.contains("you may not create jobs"),
+        "{}",
+        ended.transcript()
+    );
+    cluster.kubectl("--context=admin create rolebinding tribunal --role=tribunal --user=user");
+    let ended = cluster.run(&sweep, "permitted");
+    assert!(ended.code == Some(0) && ended.err.lines().count() == 1, "{}", ended.transcript());
+}
+
+#[test]
+fn a_dry_run_prints_the_manifest_without_passwords_and_creates_nothing() {
+    let (store, project) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let manifest = |words: &str| {
+        let ended = run(&words.split(' ').collect::<Vec<_>>(), store.path());
+        assert!(ended.code == Some(0) && !ended.out.contains("sesame"), "{}", ended.transcript());
+        fs::write(project.path().join("manifest"), ended.out).unwrap();
+        json_file(&project.path().join("manifest"))["items"].clone()
+    };
+    let container = |items: &Value| items[0]["spec"]["template"]["spec"]["containers"][0].clone();
+    let items = manifest("sweep raft --kubernetes example/image:1 --parts 3.0 --jobs 2 --dry-run");
+    assert_eq!(
+        (&items[0]["spec"]["completions"], &items[0]["spec"]["completionMode"], &items[1]),
+        (&json!(3), &json!("Indexed"), &Value::Null)
+    );
+    assert_eq!(container(&items)["securityContext"]["capabilities"], json!({"drop": ["ALL"]}));
+    assert_eq!(container(&items)["resources"]["requests"]["cpu"], "2");
+    let items = manifest("sweep postgres --kubernetes image --dry-run -- --client-option password=sesame");
+    assert_eq!(items[1]["stringData"], json!({"TRIBUNAL_CLIENT_PASSWORD": "…"}));
+    assert_eq!(container(&items)["securityContext"]["capabilities"]["add"][0], "NET_ADMIN");
+    assert_eq!(fs::read_dir(store.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn what_cannot_run_in_pods_is_refused_with_a_remedy() {
+    let store = TempDir::new().unwrap();
+    for (options, remedy) in [
+        ("--parts 2", "--kubernetes"),
+        ("--kubernetes image --parts 0", "1..=256"),
+        ("--kubernetes image --shard 1/2", "cannot be used with"),
+        ("--kubernetes tribunal-image.tar", "that the nodes can pull"),
+        ("--kubernetes image --dry-run -- --on docker", "use --on netns"),
+        ("--kubernetes image --dry-run --pod missing.yaml", "cannot read missing.yaml"),
+        ("--kubernetes image", "kubectl: it is not in PATH"),
+    ] {
+        let words: Vec<&str> = ["sweep", "raft"].into_iter().chain(options.split(' ')).collect();
+        let ended =
+            ProgramResult::of(tribunal(&words, store.path()).env("PATH", store.path()).output().unwrap());
+        assert!(ended.code == Some(254) && ended.err.contains(remedy), "{options}: {}", ended.transcript());
+    }
+}
