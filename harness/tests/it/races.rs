@@ -195,16 +195,21 @@ fn sound_protocols_stay_valid_in_the_runs_that_once_showed_their_faults() {
     for options in [
         // A node reported a ballot that was not durable.
         format!(
-            "multipaxos --seed 64 --workload election --set stragglers=200 --nemesis-interval 40ms --timeout 10ms --retry \
+            "multipaxos --seed 64 --workload election --set election_timeout=20ms --set stragglers=200 --nemesis-interval 40ms --timeout 10ms --retry \
              --snapshot-every 10 --nemesis {rounds},kill:loop,clock:drift=0.05:primaries,rounds"
+        ),
+        // A deposed leader acknowledged its writes when it learnt that others were chosen for their slots.
+        format!(
+            "multipaxos --seed 420 --workload list --set election_timeout=40ms --set stragglers=200 --nemesis-interval 120ms --timeout 20ms \
+             --snapshot-every 40 --nemesis {rounds},partition:flap=120ms,pause,clock:drift=0.05:primaries,pause:primaries@end,rounds"
         ),
         // Proposers gave up each attempt before the disk had synced.
         format!(
-            "paxos --seed 105 --keys 1 --nodes 6 --set stragglers=100 --nemesis-interval 60ms --timeout 60ms --snapshot-every 3 \
+            "paxos --seed 105 --keys 1 --nodes 6 --set election_timeout=20ms --set stragglers=100 --nemesis-interval 60ms --timeout 60ms --snapshot-every 3 \
              --time-limit 5s --nemesis {rounds},clock:drift=0.05:primaries,kill:all@end,rounds"
         ),
     ] {
-        let words = format!("test {options} --on sim --set election_timeout=20ms --late-answers 3s");
+        let words = format!("test {options} --on sim --late-answers 3s");
         let ended = run(&words.split(' ').collect::<Vec<_>>(), TempDir::new().unwrap().path());
         assert_eq!(ended.code, Some(0), "{}", ended.transcript());
     }

@@ -74,7 +74,16 @@ impl MultiPaxos {
         if after > known {
             return;
         }
-        let new_entries: Vec<Command> = commands.into_iter().skip((known - after) as usize).collect();
+        // A leader may get a late reply with what a higher ballot has chosen in place of its own proposal. It would acknowledge that to
+        // its client, and announce the slot as chosen under its ballot.
+        let fits = |(command, slot): &(Command, u64)| match &self.role {
+            RoleState::Leader(leader) => {
+                leader.proposals.get(slot).is_some_and(|own| own.command == *command)
+            }
+            _ => true,
+        };
+        let new_entries = commands.into_iter().skip((known - after) as usize).zip(known + 1..);
+        let new_entries: Vec<Command> = new_entries.take_while(fits).map(|(command, _)| command).collect();
         if !new_entries.is_empty() {
             out.push(Effect::Persist(Record::Chosen { after: known, commands: new_entries.clone() }));
             new_entries.into_iter().for_each(|command| self.choose(command, out));

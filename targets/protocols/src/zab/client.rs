@@ -18,6 +18,10 @@ use crate::{Bug, Effect, RequestId};
 use history::{Call, CallId, FailReason, NodeId, Outcome, Reply, Time, UnknownReason};
 use std::collections::BTreeMap;
 
+/// The number of uncommitted transactions beyond which a leader drops forwarded commands. Followers repeat them, so a leader that is
+/// behind would otherwise fall ever further behind.
+const MAX_UNCOMMITTED: usize = 2000;
+
 /// The waiting requests of a node's clients.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
@@ -101,7 +105,9 @@ impl<const SYNC: bool> Zab<SYNC> {
 
     /// Handles a command that a follower has forwarded.
     pub(super) fn handle_forward(&mut self, from: NodeId, epoch: u64, command: Command, out: &mut Output) {
-        if self.primary() != Some((epoch, self.me)) {
+        if self.primary() != Some((epoch, self.me))
+            || self.log.count_up_to(self.log.last()) > self.applied + MAX_UNCOMMITTED
+        {
             return;
         }
         // Planted bug sync-without-quorum: it replies to a sync with its own commit index.
