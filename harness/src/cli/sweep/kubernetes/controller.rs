@@ -130,7 +130,7 @@ struct State {
     shared: Shared,
     /// The tests without a result, by their numbers, and without passwords.
     left: BTreeMap<usize, Vec<String>>,
-    /// The parts with a connection that works.
+    /// The parts with a connection on which the pod has accepted its assignment.
     served: BTreeSet<usize>,
     ended: BTreeSet<usize>,
 }
@@ -169,7 +169,9 @@ impl Connection<'_> {
         {
             let errors = kubectl::written(&mut self.errors).unwrap_or_default();
             let why = if errors.is_empty() { error.to_string() } else { kubectl::cause(&errors) };
-            *obstacle = Some(HarnessError::new(format!("connect to the pod {}", self.pod), why));
+            let advice = "The image needs this build of Tribunal, and `kubectl exec` must reach its pods.";
+            *obstacle =
+                Some(HarnessError::new(format!("connect to the pod {}", self.pod), why).advise(advice));
             return true;
         }
         // The confirmation of the last results must reach the pod.
@@ -323,15 +325,17 @@ impl<'c> Controller<'c> {
         loop {
             match messages::receive(&mut input)? {
                 (Report::Ready { is_assigned }, _) => {
-                    self.state().served.insert(part);
                     messages::send(
                         &mut output,
                         &self.assignment(part),
                         self.files.as_ref().filter(|_| !is_assigned),
                     )?;
                 }
-                (Report::Result(number, line), store) => self.record(number, *line, store),
-                (Report::Alive, _) => {}
+                (Report::Result(number, line), store) => {
+                    self.state().served.insert(part);
+                    self.record(number, *line, store);
+                }
+                (Report::Alive, _) => drop(self.state().served.insert(part)),
                 (Report::End(failure), _) => {
                     let mut state = self.state();
                     let failure = failure.map(|(doing, why, advice)| HarnessError { doing, why, advice });
