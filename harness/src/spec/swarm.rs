@@ -19,16 +19,16 @@ const KEYS: [Option<u32>; 6] = [None, None, None, Some(1), Some(3), Some(20)];
 const LENGTHS: [Option<TxnLength>; 5] =
     [None, None, Some(TxnLength(1, 1)), Some(TxnLength(2, 4)), Some(TxnLength(4, 8))];
 const LEASES_MS: [Option<u64>; 5] = [None, None, Some(100), Some(1_500), Some(0)];
-const SNAPSHOTS: [Option<u64>; 4] = [None, None, Some(150), Some(10)];
+const SNAPSHOTS: [u64; 3] = [150, 40, 10];
 /// Those of runs with a short election timeout, in which a leader commits only a few entries.
-const SNAPSHOTS_IN_STORMS: [Option<u64>; 5] = [None, Some(40), Some(10), Some(3), Some(1)];
+const SNAPSHOTS_IN_STORMS: [u64; 4] = [40, 10, 3, 1];
 /// The calls on a group of `multi-register` with late answers. Timeouts do not replace a group, and all its calls may be open at once.
 const CALLS_OF_GROUP: u32 = 12;
 /// The workloads that show most: a single lost or reordered write, a stale read, or a transaction with two outcomes.
 const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
 /// The settings of protocols; an empty value leaves the default.
 const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
-    ("election_timeout", &["", "", "20ms", "40ms", "80ms"]),
+    ("election_timeout", &["", "", "30ms", "40ms", "80ms"]),
     ("stragglers", &["", "10", "100", "200"]),
     ("late_duplicates", &["", "", "20", "500"]),
 ];
@@ -47,7 +47,8 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let built_in = workloads::WORKLOADS.iter().filter(is_usable).map(|entry| entry.name);
     let documented: Vec<&str> = built_in.chain(rules.workloads.keys().map(String::as_str)).collect();
     // Every value is drawn in any case, so that a given option does not change the others.
-    let workload = workload_in_turn(&documented, seed);
+    // So do some choices among the runs of each workload, since a rare one would seldom meet them by chance.
+    let (workload, visit) = workload_in_turn(&documented, seed);
     let concurrency = rng.pick(&CONCURRENCY).copied().unwrap_or("2n");
     // Maelstrom's clients follow no redirect, so a leader without a client of its own might serve none.
     let concurrency =
@@ -57,9 +58,10 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let timeout = if args.on.is_deterministic() { timeout } else { timeout.max(DEFAULT_TIMEOUT) };
     let (keys, length) = (rng.pick(&KEYS).copied().flatten(), rng.pick(&LENGTHS).copied().flatten());
     let lease = rng.pick(&LEASES_MS).copied().flatten().map(Duration::from_millis);
-    let retry = rng.coin(0.3) && system.detects_retries();
+    let retry = visit % 3 == 1 && system.detects_retries();
     let is_storm = short_election(&args, system).is_some();
-    let snapshots = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied().flatten();
+    let frequent = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied();
+    let snapshots = frequent.filter(|_| visit % 4 != 1);
     // Only there it is always permitted, and repeats exactly.
     let delay_threads = rng.coin(0.5) && args.on.is_vm();
 
@@ -100,17 +102,18 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     drawn
 }
 
-/// Returns the workload of a seed. The workloads take turns, so that a few consecutive seeds use all of them. If there are many, every
+/// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a few consecutive seeds use all of them. If there are many, every
 /// third seed has one of those that show most.
-fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> Option<&'w str> {
-    let sensitive: Vec<&str> =
-        all.iter().copied().filter(|name| SENSITIVE_WORKLOADS.contains(name)).collect();
+fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
+    let (sensitive, others): (Vec<&str>, Vec<&str>) =
+        all.iter().partition(|name| SENSITIVE_WORKLOADS.contains(name));
     let (among, turn) = match sensitive.len() * 3 < all.len() && !sensitive.is_empty() {
         true if seed.is_multiple_of(3) => (&sensitive[..], seed / 3),
-        true => (all, seed - seed / 3),
+        true => (&others[..], seed - seed / 3 - 1),
         false => (all, seed),
     };
-    among.get((turn % among.len().max(1) as u64) as usize).copied()
+    let count = among.len().max(1) as u64;
+    (among.get((turn % count) as usize).copied(), turn / count)
 }
 
 /// Draws the settings of the system, by name.

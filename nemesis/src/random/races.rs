@@ -67,7 +67,7 @@ pub fn swarm_races(
             FaultParameters { every_ms: fixed(shortest << rng.below(2)), ..FaultParameters::default() };
         add(faults, FaultSpec { parameters, ..FaultKind::Partition.into() });
     }
-    if rounds && is_open(FaultKind::Clock) && rng.coin(0.85) {
+    if rounds && is_open(FaultKind::Clock) && rng.coin(0.75) {
         let rate = if is_real || rng.coin(0.3) { WILD_RATES[0] } else { STALLED_RATE };
         replace(faults, [FaultSpec { of: Some(Selector::Primaries), ..drift(rate) }]);
     } else if rng.coin(0.5) && is_open(FaultKind::Clock) && has(faults, FaultKind::Clock) {
