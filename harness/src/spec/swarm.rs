@@ -28,7 +28,7 @@ const CALLS_OF_GROUP: u32 = 12;
 const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
 /// The settings of protocols; an empty value leaves the default.
 const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
-    ("election_timeout", &["", "", "30ms", "40ms", "80ms"]),
+    ("election_timeout", &["", "30ms", "40ms", "80ms"]),
     ("stragglers", &["", "10", "100", "200"]),
     ("late_duplicates", &["", "", "20", "500"]),
 ];
