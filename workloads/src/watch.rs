@@ -63,13 +63,22 @@ impl Revisions {
 struct FinalReads {
     revisions: Revisions,
     open: BTreeMap<ProcessId, Key>,
+    /// How often the system has refused a revision of each register as compacted.
+    refusals: BTreeMap<Key, u64>,
     running: Option<UntilOk>,
 }
 
+/// After so many refusals, no client has observed a revision that is still stored: many writes came after the last watch. Each further
+/// attempt then skips [`SKIPPED`] more revisions.
+const REFUSALS: u64 = 5;
+const SKIPPED: u64 = 32;
+
 impl Generator for FinalReads {
     fn next(&mut self, context: &Context<'_>) -> GeneratorStep {
-        let FinalReads { revisions, running, .. } = self;
-        let read = |key: &Key| Call::Watch { key: *key, after: revisions.of(*key) };
+        let FinalReads { revisions, refusals, running, .. } = self;
+        let skipped =
+            |key: &Key| refusals.get(key).map_or(0, |count| count.saturating_sub(REFUSALS) * SKIPPED);
+        let read = |key: &Key| Call::Watch { key: *key, after: revisions.of(*key) + skipped(key) };
         match running.get_or_insert_with(|| until_ok(revisions.seen.keys().map(read))).next(context) {
             // The revision may have changed since an earlier attempt.
             GeneratorStep::Call { process, call: Call::Watch { key, .. }, node } => {
@@ -91,6 +100,9 @@ impl Generator for FinalReads {
             Event::Complete { process, outcome } => {
                 if let Some(key) = self.open.remove(process) {
                     self.revisions.observe(key, outcome);
+                    let is_refused =
+                        self.running.is_some() && matches!(outcome, Outcome::Fail(FailReason::Other(_)));
+                    *self.refusals.entry(key).or_default() += u64::from(is_refused);
                 }
             }
             _ => {}

@@ -203,6 +203,16 @@ fn sound_protocols_stay_valid_in_the_runs_that_once_showed_their_faults() {
             "multipaxos --seed 420 --workload list --set election_timeout=40ms --set stragglers=200 --nemesis-interval 120ms --timeout 20ms \
              --snapshot-every 40 --nemesis {rounds},partition:flap=120ms,pause,clock:drift=0.05:primaries,pause:primaries@end,rounds"
         ),
+        // The invariant of quorums did not count what a paused leader committed after its successor.
+        format!(
+            "raft --seed 1291 --workload long-fork --nodes 4 --set election_timeout=30ms --set stragglers=10 --nemesis-interval 90ms \
+             --timeout 15ms --nemesis {rounds},pause,pause@new-leader,clock:drift=0.05:primaries,pressure:freeze,members,rounds"
+        ),
+        // The final watches began at revisions that were compacted.
+        format!(
+            "raft --seed 1336 --workload watch --keys 1 --nodes 3 --set election_timeout=40ms --set stragglers=100 --retry --timeout 20ms \
+             --nemesis-interval 120ms --snapshot-every 40 --nemesis {rounds},kill:restart,disk,members,rounds"
+        ),
         // Proposers gave up each attempt before the disk had synced.
         format!(
             "paxos --seed 105 --keys 1 --nodes 6 --set election_timeout=20ms --set stragglers=100 --nemesis-interval 60ms --timeout 60ms --snapshot-every 3 \

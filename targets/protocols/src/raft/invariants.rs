@@ -33,8 +33,8 @@ pub struct Invariants {
     configurations: BTreeMap<Digest, Members>,
     /// The hash of the snapshot up to each index, and the first node that took it.
     snapshots: BTreeMap<u64, (Digest, NodeId)>,
-    /// The committed configurations, each with the term of the first node that committed it.
-    committed_members: Vec<(u64, Members)>,
+    /// The committed configurations, each with the term of the first node that committed it, and its index.
+    committed_members: Vec<(u64, u64, Members)>,
 }
 
 /// A hash of a log from its beginning up to some entry.
@@ -114,7 +114,6 @@ impl Invariants {
         }
         let elected = leads && !(observed.leads && observed.term == raft.term);
         (observed.leads, observed.term) = (leads, raft.term);
-        self.quorum_overlap_of_leader(node, observed, raft)?;
         if elected {
             self.election_safety(Incarnation { node, number: observed.restarts }, raft.term)?;
             self.leader_completeness_of_new_leader(node, observed)?;
@@ -123,7 +122,8 @@ impl Invariants {
             observed.applied += 1;
             self.state_machine_safety(node, observed)?;
         }
-        Ok(())
+        // This comes last, since a leader may commit one configuration and append the next in one step.
+        self.quorum_overlap_of_leader(node, observed, raft)
     }
 
     /// Handles a log that begins at a position that was not observed on this node: it has installed a snapshot or
@@ -182,9 +182,12 @@ impl Invariants {
             return Ok(());
         }
         observed.members = leads.cloned();
-        let known = self.committed_members.iter().rev().find(|(term, _)| *term <= observed.term);
+        // A leader that was paused may commit a configuration after its successor has done so.
+        let is_known =
+            |(term, index, _): &&(u64, u64, Members)| *term <= observed.term || *index <= observed.applied;
+        let known = self.committed_members.iter().rev().find(is_known);
         match known {
-            Some((_, committed_members)) => quorum_overlap(node, observed, committed_members),
+            Some((.., committed_members)) => quorum_overlap(node, observed, committed_members),
             None => Ok(()),
         }
     }
@@ -195,7 +198,7 @@ impl Invariants {
         for (&leader, observed) in self.nodes.iter().filter(|(_, other)| other.leads && other.term >= term) {
             quorum_overlap(leader, observed, &members)?;
         }
-        self.committed_members.push((term, members));
+        self.committed_members.push((term, self.committed.len() as u64, members));
         Ok(())
     }
 
