@@ -189,7 +189,7 @@ mod tests {
         assert!(different(|args| format!("{:?}", args.workload)) > 10);
         assert_eq!(different(|args| args.concurrency().to_owned()), 4);
         assert_eq!(different(|args| format!("{:?}", args.timeout)), 13);
-        assert_eq!(different(|args| format!("{:?}", args.set)), 47);
+        assert_eq!(different(|args| format!("{:?}", args.set)), 48);
         assert_eq!(different(|args| format!("{:?}", args.keys)), 4);
         assert!(different(|args| format!("{:?}", args.txn_length)) >= 3);
         assert_eq!(different(|args| args.retry.to_string()), 2);

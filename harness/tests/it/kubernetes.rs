@@ -32,23 +32,25 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> Cluster {
-        let (directory, scripts) =
-            (TempDir::new_in("/var/tmp").unwrap(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts"));
+        let (directory, scripts) = (
+            TempDir::new_in("/var/tmp").expect("there is a temporary directory"),
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts"),
+        );
         let made = Command::new("sh")
             .args(["-ec", MAKE_IMAGES, "sh"])
             .arg(&scripts)
             .current_dir(&directory)
             .status();
-        assert!(made.unwrap().success(), "TRIBUNAL_STATIC must be set: see .ci/static");
+        assert!(made.expect("the shell starts").success(), "TRIBUNAL_STATIC must be set: see .ci/static");
         let mut node = Command::new(scripts.join("kubernetes-node"));
         node.args([".", "tribunal.tar", "python.tar"])
             .current_dir(&directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
-        let mut cluster = Cluster { node: node.spawn().unwrap(), directory };
-        let first = BufReader::new(cluster.node.stdout.as_mut().unwrap()).lines().next();
+        let mut cluster = Cluster { node: node.spawn().expect("the script starts"), directory };
+        let first = BufReader::new(cluster.node.stdout.as_mut().expect("it is piped")).lines().next();
         assert_eq!(first.map(Result::unwrap).as_deref(), Some("ready"));
-        fs::create_dir(cluster.path("project")).unwrap();
+        fs::create_dir(cluster.path("project")).expect("it can be created");
         cluster
     }
 
@@ -61,7 +63,7 @@ impl Cluster {
             .args(words.split(' '))
             .current_dir(&self.directory)
             .output();
-        let ended = ProgramResult::of(output.unwrap());
+        let ended = ProgramResult::of(output.expect("kubectl starts"));
         assert_eq!(ended.code, Some(0), "{words}: {}", ended.transcript());
         ended.out
     }
@@ -79,12 +81,12 @@ impl Cluster {
     }
 
     fn run(&self, words: &str, store: &str) -> ProgramResult {
-        ProgramResult::of(self.command(words, store).output().unwrap())
+        ProgramResult::of(self.command(words, store).output().expect("the program starts"))
     }
 
     /// Returns the directory of the only sweep in a store, once it exists.
     fn sweep(&self, store: &str) -> Option<PathBuf> {
-        Some(fs::read_dir(self.path(store)).ok()?.next()?.unwrap().path())
+        Some(fs::read_dir(self.path(store)).ok()?.next()?.expect("it can be read").path())
     }
 
     fn lines(&self, store: &str) -> Vec<Value> {
@@ -101,7 +103,7 @@ impl Cluster {
             json!([line["test"], line["verdict"], line["what"], line["reach"]])
         });
         let results: BTreeMap<u64, Value> =
-            lines.iter().map(|line| (line["seed"].as_u64().unwrap(), result(line))).collect();
+            lines.iter().map(|line| (line["seed"].as_u64().expect("it has a seed"), result(line))).collect();
         assert_eq!(results.len(), lines.len(), "a result is doubled");
         results
     }
