@@ -115,6 +115,7 @@ impl Invariants {
         let elected = leads && !(observed.leads && observed.term == raft.term);
         (observed.leads, observed.term) = (leads, raft.term);
         if elected {
+            self.quorum_overlap_of_leader(node, observed, raft)?;
             self.election_safety(Incarnation { node, number: observed.restarts }, raft.term)?;
             self.leader_completeness_of_new_leader(node, observed)?;
         }
@@ -122,7 +123,7 @@ impl Invariants {
             observed.applied += 1;
             self.state_machine_safety(node, observed)?;
         }
-        // This comes last, since a leader may commit one configuration and append the next in one step.
+        // Otherwise this comes last, since a leader may commit one configuration and append the next in one step.
         self.quorum_overlap_of_leader(node, observed, raft)
     }
 
