@@ -322,15 +322,9 @@ fn postgresql_is_serializable() {
 #[test]
 #[ignore = "real: needs Redis with Sentinel"]
 fn redis_loses_nothing_without_faults() {
-    let directory = TempDir::new().expect("there is a temporary directory");
     // Otherwise Sentinel replaces a master that stalls for a second, and that failover does lose writes.
-    let (shipped, limit) = (run(&["show", "redis"], directory.path()).out, "down-after-milliseconds main");
-    let patient = shipped.replace(&format!("{limit} 1000\n"), &format!("{limit} 60000\n"));
-    assert_ne!(patient, shipped);
-    let definition = directory.path().join("redis.toml");
-    fs::write(&definition, patient).expect("the directory is ours");
     let options = "--workload set --nemesis none --time-limit 4s --timeout 5s --seed 1";
-    check_short_run(&format!("test {} {options}", definition.display()));
+    check_short_run(&format!("test redis --set down_after_ms=60000 {options}"));
 }
 
 #[test]
