@@ -35,6 +35,7 @@
 // Much of the store and the reports is used only by commands.
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
+mod backends;
 mod check;
 #[cfg(feature = "cli")]
 mod cli;

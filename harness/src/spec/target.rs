@@ -1,6 +1,7 @@
 //! Where the nodes of a test run, with the options of each place.
 
 use super::passwords::Secret;
+use crate::backends::{Cost, Disks, Properties};
 use cluster::HarnessError;
 #[cfg(feature = "ssh")]
 use live::ssh::{HostLine, Route, SshOptions};
@@ -122,7 +123,41 @@ impl Target {
 
     /// Returns whether the same test gives the same history there, event for event.
     pub fn is_deterministic(&self) -> bool {
-        self.is_sim() || self.is_vm()
+        self.properties().replays_exactly
+    }
+
+    /// Returns what the target can do.
+    pub(crate) fn properties(&self) -> Properties {
+        let real = Properties::PROCESSES;
+        let exact = Properties { replays_exactly: true, runs_in_parallel: true, ..real };
+        match self {
+            Target::Auto => real,
+            Target::Sim(_) => Properties {
+                is_simulated: true,
+                runs_without_files: true,
+                cost: Cost::Low,
+                disks: Disks::Simulated,
+                ..exact
+            },
+            Target::Local => Properties { delays_threads: true, ..real },
+            Target::Netns => Properties { delays_threads: true, cuts_client_links: true, ..real },
+            Target::Vm(_) => Properties {
+                is_enclosed: true,
+                cost: Cost::High,
+                delays_threads: true,
+                cuts_client_links: true,
+                ..exact
+            },
+            Target::Docker(engine) => Properties {
+                disks: if engine.containers.is_empty() { Disks::Local } else { Disks::Foreign },
+                cuts_client_links: true,
+                uses_infrastructure: true,
+                ..real
+            },
+            Target::Ssh(_) => {
+                Properties { disks: Disks::Remote, has_live_logs: false, uses_infrastructure: true, ..real }
+            }
+        }
     }
 
     pub(crate) fn is_sim(&self) -> bool {
