@@ -42,6 +42,7 @@ mod cli;
 #[doc(hidden)]
 mod compat;
 mod explore;
+mod recorded;
 mod report;
 pub mod run;
 pub mod spec;

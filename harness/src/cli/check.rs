@@ -9,9 +9,9 @@ use crate::check::{readings, rules};
 use crate::cli::args::CheckArgs;
 use crate::cli::args::mapping::MappingArgs;
 use crate::cli::exit::Exit;
-use crate::cli::recorded::checks_again;
 use crate::cli::terminal;
 use crate::cli::terminal::progress::ReadProgress;
+use crate::recorded::checks_again;
 use crate::report::anomaly_plots;
 use crate::report::page::ReportPage;
 use crate::report::{results, text};
@@ -148,7 +148,14 @@ fn check_run(
     naming.scope(|| {
         let analysis = match source.run.as_ref().zip(test) {
             Some((run, test)) => {
-                let own = checks_again::reports(run, test, &history, &Budget::new(time, bytes), args.trusted);
+                let own = checks_again::reports(
+                    run,
+                    test,
+                    &history,
+                    &Budget::new(time, bytes),
+                    args.trusted,
+                    terminal::warn,
+                );
                 rules::analyze_with(own, test, spec, &history, &Budget::new(time, bytes))
             }
             None => analyze::analyze_history(&history, spec, time, bytes),

@@ -1,5 +1,6 @@
 //! Exit codes.
 
+use crate::explore::Conclusion;
 use checkers::Verdict;
 use std::process::ExitCode;
 
@@ -30,6 +31,16 @@ impl Exit {
             Exit::Invalid => 4,
         };
         if rank(other) > rank(self) { other } else { self }
+    }
+
+    /// Returns the exit code for what many runs have shown.
+    pub(crate) fn of(conclusion: Conclusion) -> Exit {
+        match conclusion {
+            Conclusion::Valid => Exit::Valid,
+            Conclusion::Unknown => Exit::Unknown,
+            Conclusion::Error => Exit::Harness,
+            Conclusion::Invalid => Exit::Invalid,
+        }
     }
 }
 

@@ -5,6 +5,7 @@ mod bench;
 mod check;
 mod clean;
 mod compare;
+mod consent;
 mod definitions;
 mod doctor;
 mod execute;
@@ -12,12 +13,13 @@ pub mod exit;
 mod generate;
 mod list;
 mod maelstrom;
-mod recorded;
+mod pod;
 mod replay;
 mod runs;
 mod serve;
 mod shrink;
 mod sweep;
+pub mod syntax;
 mod system_check;
 mod terminal;
 mod test;
@@ -37,7 +39,7 @@ use std::process::ExitCode;
 pub fn main() -> ExitCode {
     program::use_own();
     let arguments: Vec<_> = std::env::args_os().collect();
-    if let Some(exit) = execute::execute(&arguments).or_else(|| sweep::kubernetes::pod::execute(&arguments)) {
+    if let Some(exit) = execute::execute(&arguments).or_else(|| pod::execute(&arguments)) {
         return exit.into();
     }
     let (parsed, matches) = match mapping::parse(typed::normalized(maelstrom::as_command(arguments))) {

@@ -2,8 +2,8 @@
 
 use crate::cli::args::RunsArgs;
 use crate::cli::exit::Exit;
-use crate::cli::sweep::kept_runs;
 use crate::cli::terminal;
+use crate::explore::sweep::kept_runs;
 use crate::store::run_directory::TestFile;
 use crate::store::runs::{ListedRun, all, unreadable};
 use cluster::HarnessError;

@@ -1,50 +1,39 @@
 //! `tribunal shrink`: finds the smallest run that still shows the anomaly of a recorded one.
 
 use super::args::ShrinkArgs;
+use super::consent::User;
 use super::exit::Exit;
-use super::recorded::run::RecordedRun;
+use super::syntax::CommandLine;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
-use crate::check::rules;
 use crate::explore::shrink::{Limits, Search};
-use crate::run::{Silent, Test};
+use crate::recorded::run::RecordedRun;
 use crate::spec::{Target, TestSpec};
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::RunDirectory;
 use cluster::HarnessError;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Searches for the smallest run that still shows the anomaly of a recorded run, and prints it. Returns `Exit::Invalid`
 /// for such a run, and `Exit::Unknown` if the anomaly did not occur again. `trusted` is `--trust`.
 pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
     terminal::start_logging();
-    match RecordedRun::open(&args.run, trusted).and_then(|run| Ok((search(args, &run)?, run))) {
+    match RecordedRun::open(&args.run, &CommandLine, &User { trusted })
+        .and_then(|run| Ok((search(args, &run)?, run)))
+    {
         // The files of an unpacked run are needed until the end.
         Ok((search, _run)) => run(search).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
 }
 
-/// Shrinks a run into `store` for at most this time, and prints nothing. Returns what is left, and its portable file.
-pub fn silently(run: &Path, store: PathBuf, time: Duration) -> Option<(String, PathBuf)> {
-    let args = ShrinkArgs { run: run.to_owned(), time_budget: Some(time), tries: None, store };
-    let mut search = search(&args, &RecordedRun::open(run, false).ok()?).ok()?;
-    search.minimize(|_| {}).then_some(())?;
-    let (left, mut result) = (search.best.to_string(), search.finish(&mut Silent).ok()?);
-    result.write().ok()?;
-    Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
-    Some((left, result.run_directory.path.join(portable::FILE)))
-}
-
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> {
-    let (history, spec) = (run.history()?, run.spec.clone());
-    let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, spec.time_budget)?;
-    let (on, _) = spec.on.clone().resolve()?;
-    let test = Test::from(TestSpec { on, store: args.store.clone(), ..spec });
-    let limits = Limits { time: args.time_budget, tries: args.tries, stop: signals::stop_flag()? };
-    Search::new(test, &run.test, &history, &analysis, limits)
-        .map_err(|why| HarnessError::new(format!("shrink {}", args.run.display()), why))
+    let limits = Limits { time: args.time_budget, tries: args.tries, ..Limits::default() };
+    let mut search = Search::of_recorded(run, &args.run, args.store.clone(), limits)?;
+
+    // Until here there was nothing to clean up, so Ctrl-C ended the program at once.
+    search.stop = signals::stop_flag()?;
+    Ok(search)
 }
 
 fn run(mut search: Search) -> Result<Exit, HarnessError> {
@@ -105,6 +94,7 @@ fn pack(run: &RunDirectory, system: &str, on: &Target) -> Result<(), HarnessErro
 mod tests {
     use super::*;
     use std::fs;
+    use std::path::Path;
     use std::sync::Arc;
     use std::sync::atomic::AtomicBool;
 
@@ -112,7 +102,7 @@ mod tests {
     fn prepared(store: &Path) -> Search {
         let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/version-0.1/invalid");
         let args = ShrinkArgs { run, time_budget: None, tries: None, store: store.to_owned() };
-        search(&args, &RecordedRun::open(&args.run, false).unwrap()).unwrap()
+        search(&args, &RecordedRun::open(&args.run, &CommandLine, &User { trusted: false }).unwrap()).unwrap()
     }
 
     #[test]

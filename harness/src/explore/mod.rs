@@ -2,3 +2,44 @@
 
 mod seeds;
 pub mod shrink;
+pub mod sweep;
+
+use crate::run::Silent;
+use checkers::Verdict;
+use cluster::HarnessError;
+
+/// Follows many runs, which may be in several threads. By default each method does nothing.
+pub trait Listener: Sync {
+    /// Receives the progress as a line that replaces the previous one. An empty line ends it.
+    fn status(&self, _line: &str) {}
+
+    /// Receives a warning, which does not affect the result.
+    fn warning(&self, _text: &str) {}
+
+    /// Receives an error that has ended one run, but not the others.
+    fn error(&self, _error: &HarnessError) {}
+}
+
+impl Listener for Silent {}
+
+/// What one or many runs have shown, from the best to the worst. That of many runs is the worst of theirs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Conclusion {
+    Valid,
+    /// The checkers could not decide, or runs are missing.
+    Unknown,
+    /// The harness failed.
+    Error,
+    /// There is an anomaly, which no error of another run may hide.
+    Invalid,
+}
+
+impl From<Verdict> for Conclusion {
+    fn from(verdict: Verdict) -> Conclusion {
+        match verdict {
+            Verdict::Valid => Conclusion::Valid,
+            Verdict::Unknown => Conclusion::Unknown,
+            Verdict::Invalid => Conclusion::Invalid,
+        }
+    }
+}

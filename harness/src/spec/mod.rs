@@ -14,6 +14,7 @@ pub(crate) mod secrets;
 pub(crate) mod setup;
 pub(crate) mod suggest;
 pub(crate) mod swarm;
+pub(crate) mod syntax;
 pub(crate) mod target;
 mod values;
 

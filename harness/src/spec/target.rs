@@ -16,6 +16,9 @@ pub const SPARES: u16 = 3;
 /// The default of `--remote-dir`.
 pub const REMOTE_DIR: &str = "/var/tmp/tribunal";
 
+/// The environment variable for `--static-binary`.
+pub const STATIC_BINARY_VARIABLE: &str = "TRIBUNAL_STATIC";
+
 /// Where a cluster runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -11,7 +11,7 @@ pub(crate) mod target_options;
 pub(crate) mod typed;
 
 pub use crate::spec::passwords::SSH_PASSWORD_VARIABLE;
-pub use crate::spec::target::REMOTE_DIR;
+pub use crate::spec::target::{REMOTE_DIR, STATIC_BINARY_VARIABLE};
 pub use crate::spec::{DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIMEOUT, STORE, TxnLength};
 pub use mapping::command;
 pub use of_runs::{CompareArgs, MergeArgs, ReplayArgs, RunsArgs, ServeArgs, ShrinkArgs, SweepArgs};
@@ -357,9 +357,6 @@ fn format(name: &str) -> Result<FileFormat, String> {
         name => name.parse().map(Some),
     }
 }
-
-/// The environment variable for `--static-binary`.
-pub const STATIC_BINARY_VARIABLE: &str = "TRIBUNAL_STATIC";
 
 /// The environment variable for `--corpus`.
 pub const CORPUS_VARIABLE: &str = "TRIBUNAL_CORPUS";

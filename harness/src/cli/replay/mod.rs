@@ -4,11 +4,13 @@ mod repeated_runs;
 mod until;
 
 use super::args::ReplayArgs;
+use super::consent::User;
 use super::exit::Exit;
-use super::recorded::run::RecordedRun;
+use super::syntax::CommandLine;
 use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
 use crate::check::analyze;
+use crate::recorded::run::RecordedRun;
 use crate::run::{Executor, PreparedTest, Silent, Test, extension};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{Branch, Faults, Operations, Target, TestSpec};
@@ -22,7 +24,9 @@ use std::time::Duration;
 /// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is `--trust`.
 pub fn replay(args: &ReplayArgs, trusted: bool) -> Exit {
     terminal::start_logging();
-    let run = match RecordedRun::open(&args.run, trusted).and_then(|run| refuse_without_effect(args, run)) {
+    let run = match RecordedRun::open(&args.run, &CommandLine, &User { trusted })
+        .and_then(|run| refuse_without_effect(args, run))
+    {
         Ok(run) => run,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };

@@ -3,8 +3,8 @@
 use crate::check::fault_results::fault_attempts;
 use crate::check::rules;
 use crate::cli::args::stop_time::{StopEvent, StopTime};
-use crate::cli::recorded::run::RecordedRun;
 use crate::cli::terminal;
+use crate::recorded::run::RecordedRun;
 use crate::store::observations::Observations;
 use cluster::HarnessError;
 use history::{History, NodeId, Phase, Time};

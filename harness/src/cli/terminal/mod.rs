@@ -6,6 +6,7 @@ pub mod progress;
 pub mod signals;
 
 use crate::cli::exit::Exit;
+use crate::explore::Listener;
 use cluster::HarnessError;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Write as _, stderr, stdout};
@@ -14,6 +15,23 @@ use tracing_subscriber::EnvFilter;
 
 /// Whether standard output is only for [`data`].
 static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Prints the progress, the warnings and the errors of many runs.
+pub struct Terminal;
+
+impl Listener for Terminal {
+    fn status(&self, line: &str) {
+        progress::show(line);
+    }
+
+    fn warning(&self, text: &str) {
+        warn(text);
+    }
+
+    fn error(&self, error: &HarnessError) {
+        fail(error, Exit::Harness);
+    }
+}
 
 /// Makes [`data`] print to standard output, and all text go to standard error.
 pub fn use_json() {

@@ -12,6 +12,8 @@ mod minimize;
 mod windows;
 
 use crate::check::analyze::Analysis;
+use crate::check::rules;
+use crate::recorded::run::RecordedRun;
 use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
 use crate::spec::{Faults, Input, Operations, Target, TestSpec, faults};
 use crate::store::portable::{self, Portable};
@@ -25,6 +27,7 @@ use minimize::minimize;
 use nemesis::{Intent, Plan};
 use rayon::prelude::*;
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -171,6 +174,25 @@ impl Search {
             runs: 0,
             failed: Vec::new(),
         })
+    }
+
+    /// Prepares the search that begins with the run that was opened at `path`. Smaller runs go into `store`.
+    ///
+    /// # Errors
+    /// If the run cannot be read, has no anomaly, or its target is not available.
+    pub fn of_recorded(
+        run: &RecordedRun,
+        path: &Path,
+        store: PathBuf,
+        limits: Limits,
+    ) -> Result<Search, HarnessError> {
+        let (history, spec) = (run.history()?, run.spec.clone());
+        let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, spec.time_budget)?;
+
+        let (on, _) = spec.on.clone().resolve()?;
+        let test = Test::from(TestSpec { on, store, ..spec });
+        Search::new(test, &run.test, &history, &analysis, limits)
+            .map_err(|why| HarnessError::new(format!("shrink {}", path.display()), why))
     }
 
     /// Returns the name of the anomaly.

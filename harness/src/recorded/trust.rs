@@ -1,15 +1,37 @@
 //! Decides whether the programs that a recorded run or sweep names may be started.
 
-use crate::cli::args::STATIC_BINARY_VARIABLE;
-use crate::cli::terminal;
+use crate::spec::target::STATIC_BINARY_VARIABLE;
 use crate::spec::{Setting, Target, TestSpec, VmOptions, command, passwords};
 use crate::store::portable::{self, is_path};
 use cluster::HarnessError;
 use std::env;
 use std::fmt::Write as _;
-use std::io::{IsTerminal, stderr, stdin};
 use std::path::Path;
 use systems::{Definition, SystemSpec};
+
+/// Decides for the user whether tests that came from elsewhere may run.
+pub trait Consent {
+    /// Returns the reason for a refusal, unless the user consents.
+    fn confirm(&self, request: &ConsentRequest<'_>) -> Result<(), HarnessError>;
+}
+
+/// Tests that need the user's consent.
+pub struct ConsentRequest<'r> {
+    /// What is refused without it; completes "cannot …".
+    pub doing: &'r str,
+    /// The first argument that makes it necessary.
+    pub argument: String,
+    tests: &'r [TestSpec],
+}
+
+impl ConsentRequest<'_> {
+    /// Returns the commands, definitions and scripts that would run, as indented lines.
+    pub fn commands(&self) -> String {
+        let mut commands: Vec<String> = self.tests.iter().map(describe).collect();
+        commands.dedup();
+        commands.concat()
+    }
+}
 
 /// Returns an argument that chooses programs, images, hosts, or files outside the directory `run`; `None` if the test only uses
 /// what is part of Tribunal.
@@ -52,31 +74,20 @@ fn is_inert(Setting(text): &Setting, system: &str) -> bool {
 }
 
 /// Gets the user's consent to tests that were read from the directory `from` and not recorded there, if they have an
-/// [`external_argument`]: by `--trust` (`trusted`), or by a question at the terminal. `doing` completes "cannot …".
+/// [`external_argument`]. `doing` completes "cannot …".
 ///
 /// # Errors
 /// If the consent is needed and not given.
-pub fn confirm(doing: &str, tests: &[TestSpec], from: &Path, trusted: bool) -> Result<(), HarnessError> {
-    let Some(argument) = tests.iter().find_map(|args| external_argument(args, from)) else { return Ok(()) };
-    if trusted {
-        return Ok(());
+pub fn confirm(
+    doing: &str,
+    tests: &[TestSpec],
+    from: &Path,
+    consent: &dyn Consent,
+) -> Result<(), HarnessError> {
+    match tests.iter().find_map(|test| external_argument(test, from)) {
+        Some(argument) => consent.confirm(&ConsentRequest { doing, argument, tests }),
+        None => Ok(()),
     }
-    let mut commands: Vec<String> = tests.iter().map(describe).collect();
-    commands.dedup();
-    let commands = commands.concat();
-    let why = format!("it uses {argument}, which only run directories may do that were recorded here");
-    let refused = HarnessError::new(doing, why);
-    let advice = "If you trust its author, add --trust.";
-    if !(stdin().is_terminal() && stderr().is_terminal()) {
-        return Err(refused.advise(format!("With your privileges, it would run:\n{commands}  {advice}")));
-    }
-    terminal::warn(&format!(
-        "this was copied or changed after it was recorded. With your privileges, it would run:\n{commands}Run it? [y/N]"
-    ));
-    let mut answer = String::new();
-    let is_yes =
-        stdin().read_line(&mut answer).is_ok() && ["y", "yes"].contains(&&*answer.trim().to_lowercase());
-    if is_yes { Ok(()) } else { Err(refused.advise(advice)) }
 }
 
 /// Returns the command of a test and the text of its definition and of the scripts that came with it, as indented lines.

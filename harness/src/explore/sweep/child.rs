@@ -1,23 +1,28 @@
-//! Executes one test of a sweep.
-//!
-//! A simulated test runs in this process and without files first, which takes a fraction of the time. Other tests, and those
-//! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
+//! Runs one test of a sweep in another process of this program, and reads its result.
 
 use crate::check::reach::Reach;
-use crate::cli::terminal::{self, signals};
-use crate::run::{Executor, Simulated, Test, program};
+use crate::run::program;
 use crate::spec::{TestSpec, command, passwords};
 use checkers::Verdict;
 use cluster::HarnessError;
+use linux::process::Process;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, ExitStatus};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{io, thread};
 
-/// The exit code for arguments that are refused.
-const USAGE: i32 = 254;
+/// The status with which the program ends if it refuses its arguments. Another attempt would end the same way.
+pub const REFUSED: u8 = 254;
+
+/// Ends a run cleanly, however often it is sent. A terminal sends Ctrl-C to all processes, so another SIGINT or SIGTERM from
+/// this program could be the second one. The signal that reports the end of a parent may arrive twice, too.
+const STOP_SIGNAL: i32 = vm::STOP_SIGNAL;
+/// How often is checked whether a process must be stopped.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How a test ended: the part of the output of `tribunal test --json` that a sweep records.
 #[derive(Debug, Default, Deserialize)]
@@ -36,82 +41,54 @@ pub struct Ended {
     pub reach: Reach,
 }
 
-/// Runs a test whose files are not read yet. Its store is its own, and is deleted if the verdict is valid. A simulated run leaves
-/// no files if `is_known` accepts its anomaly.
-///
-/// # Errors
-/// If its options are refused, or no process can be started.
-pub fn execute(
-    spec: &TestSpec,
-    is_known: impl Fn(&str) -> bool,
-    stop: &AtomicBool,
-) -> Result<Ended, HarnessError> {
-    let store = &spec.store;
-    // An earlier attempt may have been killed.
-    let _ = fs::remove_dir_all(store);
-    let (simulated, is_stopped) = (simulate(spec), stop.load(Ordering::Relaxed));
-    let valid = Ended { verdict: Some(Verdict::Valid), ..Ended::default() };
-    match simulated {
-        // No process repeats the test after Ctrl-C, so what it has recorded is kept.
-        Some((test, run)) if is_stopped && run.verdict == Verdict::Invalid => return keep(&test, &run),
-        Some((_, run)) if run.has_passed() => return Ok(Ended { reach: run.reach, ..valid }),
-        _ if is_stopped => return Ok(Ended::default()),
-        Some((_, run)) if run.verdict == Verdict::Invalid && run.reason().is_some_and(|it| is_known(&it)) => {
-            return Ok(Ended {
-                verdict: Some(run.verdict),
-                reason: run.reason(),
-                reach: run.reach,
-                ..Ended::default()
-            });
-        }
-        _ => {}
-    }
-    let ended = in_child(spec, stop)?;
-    if ended.verdict != valid.verdict {
-        return Ok(ended);
-    }
-    let _ = fs::remove_dir_all(store);
-    Ok(Ended { assertions: ended.assertions, reach: ended.reach, ..valid })
-}
-
-/// Runs a test in this process, if it is a simulated one.
-fn simulate(spec: &TestSpec) -> Option<(Test, Simulated)> {
-    let test = Test::from(spec.on.is_sim().then(|| spec.clone().with_files_read())?.ok()?);
-    Executor::new(&*signals::stop_flag().ok()?).preview(&test).map(|run| (test, run))
-}
-
-/// Writes a simulated run into a run directory.
-fn keep(test: &Test, simulated: &Simulated) -> Result<Ended, HarnessError> {
-    let mut result = test.prepare()?.adopt(&simulated.history)?;
-    if let Err(error) = result.write() {
-        terminal::warn(&error.to_string());
-    }
-    let (verdict, reason) = (Some(result.verdict()), result.reason());
-    Ok(Ended {
-        verdict,
-        reason,
-        run: Some(result.run_directory.path),
-        reach: simulated.reach.clone(),
-        ..Ended::default()
-    })
-}
-
 /// Runs a test in another process, and ends it early when `stop` becomes true.
-fn in_child(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
+pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError> {
     let mut command = Command::new(program::find()?);
     let (store, spec) = (&spec.store, TestSpec { store: crate::spec::STORE.into(), ..spec.clone() });
     command.arg(program::EXECUTE).arg(store).arg(spec.to_json_with_passwords()?);
     // Groups of anomalies become annotations, not runs.
     command.env_remove("GITHUB_ACTIONS");
-    let output = signals::run_until_stopped(&mut command, stop);
+
+    let output = run_until_stopped(&mut command, stop);
     let output = output.map_err(|error| HarnessError::new("start another process of Tribunal", error))?;
     let mut ended = read(output.status, &output.stdout, &output.stderr);
-    if output.status.code() == Some(USAGE) {
+
+    if output.status.code() == Some(REFUSED.into()) {
         let doing = format!("run `tribunal {}`", passwords::hide(&command::words(&spec)).join(" "));
         return Err(HarnessError::new(doing, ended.error.unwrap_or_default()));
     }
+
+    // A process that crashed has not named its run.
     ended.run = ended.run.or_else(|| Some(crate::store::runs::all(store).ok()?.pop()?.run_directory.path));
     Ok(ended)
+}
+
+/// Runs another process of this program, and returns its output. When `stop` becomes true, the run in that process ends
+/// cleanly, too, also if this process is killed.
+///
+/// # Errors
+/// If the process cannot be started, or its output cannot be read.
+fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
+    // This thread stays until the process has ended.
+    linux::process::signal_on_parent_exit(command, STOP_SIGNAL);
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let process = Process::of(child.id());
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || sender.send(child.wait_with_output()));
+
+    let mut is_signalled = false;
+    loop {
+        match receiver.recv_timeout(POLL_INTERVAL) {
+            Ok(output) => return output,
+            Err(RecvTimeoutError::Disconnected) => return Err(io::Error::other("its output is lost")),
+            Err(RecvTimeoutError::Timeout) if stop.load(Ordering::Relaxed) && !is_signalled => {
+                is_signalled = true;
+                // It may have ended meanwhile.
+                let _gone = process.map(|process| process.signal(STOP_SIGNAL));
+            }
+            Err(RecvTimeoutError::Timeout) => {}
+        }
+    }
 }
 
 /// Reads the result of a process from its last line of data. One that has crashed has only its error output.

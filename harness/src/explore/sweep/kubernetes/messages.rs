@@ -3,8 +3,8 @@
 //! The pod sends `Ready`, the controller an `Assignment`, the pod a `Result` for each test and then `End`. The controller confirms with
 //! an empty line that it has recorded everything.
 
-use crate::cli::sweep::Limits;
-use crate::cli::sweep::results::TestLine;
+use crate::explore::sweep::Limits;
+use crate::explore::sweep::results::TestLine;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;

@@ -1,4 +1,4 @@
-//! `tribunal sweep --kubernetes`: runs the tests of a sweep in the pods of one indexed Job.
+//! Runs the tests of a sweep in the pods of one indexed Job.
 //!
 //! Kubernetes schedules and replaces the pods. The controller, which is the user's command, connects to each running pod with
 //! `kubectl exec`. It sends the tests of the pod's part that have no result yet, and receives results and runs. So no volume is
@@ -15,10 +15,11 @@ mod received_run;
 mod status;
 
 use super::plan::SweepPlan;
-use crate::cli::args::{MoreSweepArgs, SweepArgs};
+use super::{Findings, Limits, Sweep};
+use crate::explore::Listener;
+use crate::spec::syntax::Syntax;
 use crate::store::seal::seal;
 use cluster::HarnessError;
-pub(super) use controller::run;
 use history::formats::decode_text;
 use inputs::Inputs;
 use kubectl::Kubectl;
@@ -27,13 +28,33 @@ use serde_json::{Value, json};
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 
 /// The name of the file in the directory of a sweep that names its Job.
 const FILE: &str = "kubernetes.json";
 
 /// The default number of parts.
 const DEFAULT_PARTS: u16 = 4;
+
+/// The choices from which the Job of a sweep follows.
+#[derive(Debug, Clone)]
+pub struct JobOptions {
+    /// The image of the pods; `None` for the Job of the resumed sweep, or for no Job.
+    pub image: Option<String>,
+    /// The number of pods.
+    pub parts: Option<u16>,
+    /// The number of tests that a pod runs at the same time.
+    pub threads: Option<u16>,
+    /// The file with fields to add to the pods.
+    pub patch: Option<PathBuf>,
+    /// Whether the Job will only be described, so that it needs no context of kubectl.
+    pub dry_run: bool,
+    /// The directory of the sweep, if it is resumed.
+    pub resume: Option<PathBuf>,
+    /// The directory for runs, which is not sent to the pods.
+    pub store: PathBuf,
+}
 
 /// The Job of a sweep, as in `kubernetes.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -58,7 +79,7 @@ struct JobFile {
 }
 
 /// A sweep that runs on Kubernetes.
-pub(super) struct Submission {
+pub struct Submission {
     job: Job,
     /// The Job of an earlier attempt, if the user has chosen other options since.
     replaced: Option<Job>,
@@ -73,12 +94,12 @@ impl Submission {
     /// # Errors
     /// If these tests cannot run in pods, or a file cannot be read.
     pub fn of(
-        args: &SweepArgs,
-        more: &MoreSweepArgs,
+        options: &JobOptions,
         plan: &SweepPlan,
+        syntax: &dyn Syntax,
     ) -> Result<Option<Submission>, HarnessError> {
-        let (stored, threads) = (args.resume.as_deref().map_or(Ok(None), Job::read), args.jobs);
-        let (job, replaced) = match &more.kubernetes {
+        let (stored, threads) = (options.resume.as_deref().map_or(Ok(None), Job::read), options.threads);
+        let (job, replaced) = match &options.image {
             None => match stored? {
                 Some(job) if threads.is_some_and(|threads| threads != job.threads) => {
                     let error = HarnessError::new("use --jobs", "the pods of this sweep have another number");
@@ -88,7 +109,7 @@ impl Submission {
                 None => return Ok(None),
             },
             Some(image) => {
-                let (new, stored) = (Job::new(image, more, threads)?, stored.unwrap_or_default());
+                let (new, stored) = (Job::new(image, options)?, stored.unwrap_or_default());
                 // The same options attach to the same Job.
                 match stored {
                     Some(job) if job == Job { name: job.name.clone(), ..new.clone() } => (job, None),
@@ -96,7 +117,8 @@ impl Submission {
                 }
             }
         };
-        let inputs = Inputs::of(&plan.combinations(<[String]>::to_vec), &args.store)?;
+
+        let inputs = Inputs::of(&plan.specs(syntax), &options.store)?;
         let manifest = manifest::job(&job, &inputs);
         let manifest = match &job.patch {
             Some(patch) => manifest::patched(manifest, patch)?,
@@ -122,22 +144,37 @@ impl Submission {
     pub fn check_rights(&self) -> Result<(), HarnessError> {
         self.job.kubectl.check_rights(!self.inputs.passwords.is_empty())
     }
+
+    /// Like [`Sweep::run`], in the pods of the Job.
+    ///
+    /// # Errors
+    /// If the Job cannot be prepared, or the harness failed before any test had a result.
+    pub fn run(
+        &self,
+        sweep: &Sweep,
+        limits: Limits,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<Findings, HarnessError> {
+        sweep.findings(controller::run(sweep, self, limits, stop, listener)?, stop)
+    }
 }
 
 impl Job {
-    fn new(image: &str, more: &MoreSweepArgs, threads: Option<u16>) -> Result<Job, HarnessError> {
+    fn new(image: &str, options: &JobOptions) -> Result<Job, HarnessError> {
         let read = |file: &Path| {
             let text =
                 fs::read(file).map_err(|error| error.to_string()).and_then(|bytes| decode_text(&bytes));
             text.map_err(|why| HarnessError::new(format!("read {}", file.display()), why))
         };
+
         Ok(Job {
             name: format!("tribunal-{:016x}", RandomState::new().hash_one(image)),
             image: image.to_owned(),
-            parts: more.parts.unwrap_or(DEFAULT_PARTS),
-            threads: threads.unwrap_or(1),
-            patch: more.pod.as_deref().map(read).transpose()?,
-            kubectl: if more.dry_run { Kubectl::default() } else { Kubectl::current()? },
+            parts: options.parts.unwrap_or(DEFAULT_PARTS),
+            threads: options.threads.unwrap_or(1),
+            patch: options.patch.as_deref().map(read).transpose()?,
+            kubectl: if options.dry_run { Kubectl::default() } else { Kubectl::current()? },
         })
     }
 

@@ -1,8 +1,8 @@
 //! The tests of a sweep: all combinations of seeds, systems, workloads and bugs, and the part of them for one machine.
 
-use crate::cli::args::typed;
-use crate::cli::args::{SweepArgs, TestArgs};
-use crate::spec::{TestSpec, passwords};
+use super::shard;
+use crate::spec::syntax::Syntax;
+use crate::spec::{Target, TestSpec, compose, passwords, programs};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use protocols::Bug;
@@ -12,9 +12,32 @@ use std::collections::BTreeMap;
 use std::env;
 use std::fs;
 use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
 
 /// The largest number of tests.
 const MAX_TESTS: u64 = 10_000_000;
+
+/// The choices from which the plan of a new sweep follows.
+#[derive(Debug, Clone, Default)]
+pub struct PlanOptions {
+    /// The file with the seeds and combinations. It takes the place of all fields down to `no_swarm`.
+    pub suite: Option<PathBuf>,
+    /// As [`Suite::seeds`].
+    pub seeds: String,
+    /// The systems; if there are none, each bug is tested in a protocol that can have it.
+    pub systems: Vec<String>,
+    pub workloads: Vec<String>,
+    /// The names of known bugs, or `all`.
+    pub bugs: Vec<String>,
+    /// Further options of `tribunal test` for each test.
+    pub test_options: Vec<String>,
+    /// Whether tests that name no faults or operations get the default ones, instead of those that their seed draws.
+    pub no_swarm: bool,
+    /// The part to run, such as `2/5` or `auto`.
+    pub shard: Option<String>,
+    /// As [`SweepPlan::max_anomalies`].
+    pub max_anomalies: Option<u32>,
+}
 
 /// Everything that determines the tests of a sweep, as in `sweep.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,34 +97,29 @@ fn default_seeds() -> String {
 }
 
 impl SweepPlan {
-    /// Creates the plan from the command line, and from the suite file if one is given.
+    /// Creates the plan of a new sweep.
     ///
     /// # Errors
-    /// If the file cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an option.
-    pub fn of(args: &SweepArgs, no_swarm: bool) -> Result<SweepPlan, HarnessError> {
+    /// If the suite cannot be read, a value is invalid, there is no such system, or `tribunal test` refuses an option.
+    pub fn of(args: &PlanOptions, syntax: &dyn Syntax) -> Result<SweepPlan, HarnessError> {
         let suite = match &args.suite {
-            Some(path) => {
-                let failed =
-                    |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
-                let text = fs::read(path).map_err(|error| failed(error.to_string()))?;
-                let text = decode_text(&text).map_err(failed)?;
-                let mut suite: Suite = toml::from_str(&text).map_err(|error| failed(error.to_string()))?;
-                suite.tests.iter_mut().for_each(Combination::normalize);
-                suite
-            }
+            Some(path) => Suite::read(path, syntax)?,
             None => Suite {
                 seeds: args.seeds.clone(),
-                tests: combinations(args, &options(&args.options, no_swarm)?)?,
+                tests: combinations(args, &options(&args.test_options, args.no_swarm)?)?,
             },
         };
-        let shard = args.shard.as_deref().map(|text| shard(text, |name| env::var(name).ok())).transpose();
+        let shard =
+            args.shard.as_deref().map(|text| shard::parse(text, |name| env::var(name).ok())).transpose();
         let shard = shard.map_err(|why| HarnessError::new("use --shard", why))?.unwrap_or((0, 1));
         let plan = SweepPlan { suite, shard, max_anomalies: args.max_anomalies };
+
+        // A mistake is reported before the sweep has a directory.
         plan.seeds()?;
         for system in plan.suite.tests.iter().flat_map(|combination| &combination.systems) {
-            crate::spec::compose::announce(&crate::spec::compose::find(system, &crate::spec::Target::Auto)?)?;
+            compose::announce(&compose::find(system, &Target::Auto)?)?;
         }
-        plan.suite.tests.iter().try_for_each(Combination::check_options)?;
+        plan.suite.tests.iter().try_for_each(|combination| combination.check_options(syntax))?;
         Ok(plan)
     }
 
@@ -114,10 +132,14 @@ impl SweepPlan {
         plan
     }
 
-    /// Returns the test of each combination by its arguments, without a seed, or why they are refused. `prepare` can replace
-    /// passwords in them.
-    pub fn combinations(&self, prepare: fn(&[String]) -> Vec<String>) -> Specs {
-        specs(self.suite.tests.iter().flat_map(Combination::tests), prepare)
+    /// Returns the test of each combination by its arguments, without a seed, or why they are refused.
+    pub fn specs(&self, syntax: &dyn Syntax) -> Specs {
+        specs(self.combinations(), syntax)
+    }
+
+    /// Returns the arguments of each combination, which is a test without its seed.
+    pub fn combinations(&self) -> impl Iterator<Item = Vec<String>> {
+        self.suite.tests.iter().flat_map(Combination::tests)
     }
 
     fn seeds(&self) -> Result<RangeInclusive<u64>, HarnessError> {
@@ -144,7 +166,8 @@ impl SweepPlan {
     /// If the seeds are invalid.
     pub fn tests(&self) -> Result<Vec<Vec<String>>, HarnessError> {
         let (part, parts) = self.shard;
-        let combinations: Vec<Vec<String>> = self.suite.tests.iter().flat_map(Combination::tests).collect();
+        let combinations: Vec<Vec<String>> = self.combinations().collect();
+
         // All systems are tested with a seed before the next one, so that an early end leaves none out.
         let all = self.seeds()?.flat_map(|seed| {
             combinations
@@ -155,12 +178,29 @@ impl SweepPlan {
     }
 }
 
-/// Returns the tests that these arguments describe, as [`SweepPlan::combinations`] does.
-pub fn specs(
-    combinations: impl Iterator<Item = Vec<String>>,
-    prepare: fn(&[String]) -> Vec<String>,
-) -> Specs {
-    combinations.map(|test| (test.clone(), TestArgs::outline_of(&prepare(&test)).map_err(refused))).collect()
+impl Suite {
+    fn read(path: &Path, syntax: &dyn Syntax) -> Result<Suite, HarnessError> {
+        let failed = |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
+        let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let text = decode_text(&bytes).map_err(failed)?;
+
+        let mut suite: Suite = toml::from_str(&text).map_err(|error| failed(error.to_string()))?;
+        suite.tests.iter_mut().for_each(|combination| combination.normalize(syntax));
+        Ok(suite)
+    }
+}
+
+/// Returns the tests that these arguments describe, as [`SweepPlan::specs`] does.
+pub fn specs(combinations: impl Iterator<Item = Vec<String>>, syntax: &dyn Syntax) -> Specs {
+    combinations.map(|words| (words.clone(), spec(&words, syntax))).collect()
+}
+
+/// Returns the test that these arguments describe, without reading its files.
+///
+/// # Errors
+/// If they are refused.
+pub fn spec(words: &[String], syntax: &dyn Syntax) -> Result<TestSpec, HarnessError> {
+    syntax.outline(words).map_err(refused)
 }
 
 /// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.
@@ -172,6 +212,7 @@ fn options(given: &[String], no_swarm: bool) -> Result<Vec<String>, HarnessError
             "the options of the tests have --swarm; remove one of them",
         ));
     }
+
     let is_chosen = no_swarm
         || [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations"]
             .into_iter()
@@ -179,23 +220,24 @@ fn options(given: &[String], no_swarm: bool) -> Result<Vec<String>, HarnessError
     Ok((!is_chosen).then(|| SWARM.to_owned()).into_iter().chain(given.iter().cloned()).collect())
 }
 
-/// Returns the combinations that the command line asks for. Without systems, each bug is tested in the first protocol that
+/// Returns the combinations that the options request. Without systems, each bug is tested in the first protocol that
 /// can have it.
-fn combinations(args: &SweepArgs, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
+fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combination>, HarnessError> {
     let of_system = |system: &str, bugs: Vec<String>| Combination {
         systems: vec![system.to_owned()],
-        workloads: args.workload.clone(),
+        workloads: args.workloads.clone(),
         bugs,
         options: options.to_vec(),
     };
-    let all = args.bug.iter().any(|name| name == ALL_BUGS);
+    let all = args.bugs.iter().any(|name| name == ALL_BUGS);
     if !args.systems.is_empty() && !all {
-        return Ok(vec![Combination { systems: args.systems.clone(), ..of_system("", args.bug.clone()) }]);
+        return Ok(vec![Combination { systems: args.systems.clone(), ..of_system("", args.bugs.clone()) }]);
     }
+
     let bugs: Vec<Bug> = match all {
         true => Bug::ALL.to_vec(),
         false => args
-            .bug
+            .bugs
             .iter()
             .map(|name| name.parse())
             .collect::<Result<_, _>>()
@@ -205,6 +247,7 @@ fn combinations(args: &SweepArgs, options: &[String]) -> Result<Vec<Combination>
         true => PROTOCOLS.iter().map(|protocol| protocol.name).collect(),
         false => args.systems.iter().map(String::as_str).collect(),
     };
+
     let is_tested = |system: &str, bug: &Bug| match args.systems.is_empty() {
         true => bug.protocols()[0] == system,
         false => bug.protocols().contains(&system),
@@ -213,6 +256,7 @@ fn combinations(args: &SweepArgs, options: &[String]) -> Result<Vec<Combination>
         let bugs = bugs.iter().filter(|bug| is_tested(system, bug)).map(|bug| bug.name().to_owned());
         of_system(system, bugs.collect())
     };
+
     let combinations: Vec<Combination> =
         systems.iter().map(of_bugs).filter(|combination| !combination.bugs.is_empty()).collect();
     match combinations.is_empty() {
@@ -223,10 +267,10 @@ fn combinations(args: &SweepArgs, options: &[String]) -> Result<Vec<Combination>
 
 impl Combination {
     /// Brings names and numbers into the form that they have after the command line was read.
-    fn normalize(&mut self) {
-        self.systems = typed::of_test(&self.systems);
+    fn normalize(&mut self, syntax: &dyn Syntax) {
+        self.systems = syntax.normalize(&self.systems);
         self.bugs.iter_mut().for_each(|bug| *bug = history::typed::name(bug));
-        self.options = typed::of_test(&self.options);
+        self.options = syntax.normalize(&self.options);
     }
 
     /// Returns the arguments of its tests without the seed.
@@ -238,7 +282,7 @@ impl Combination {
         let mut tests = Vec::new();
         for system in &self.systems {
             // Options of the user come later and so take precedence.
-            let target = if crate::spec::programs::is_simulated(system) { "sim" } else { "auto" };
+            let target = if programs::is_simulated(system) { "sim" } else { "auto" };
             let chosen = self.options.iter().any(|option| option == "--on" || option.starts_with("--on="));
             let on = if chosen { Vec::new() } else { vec!["--on".to_owned(), target.to_owned()] };
             for workload in choices("--workload", &self.workloads) {
@@ -252,7 +296,7 @@ impl Combination {
     }
 
     /// Checks the options of its tests, so that a mistake is reported before the sweep begins.
-    fn check_options(&self) -> Result<(), HarnessError> {
+    fn check_options(&self, syntax: &dyn Syntax) -> Result<(), HarnessError> {
         for (flag, advice) in [
             ("--seed", "Choose the seeds with --seeds, or in the suite."),
             ("--store", "Use the option --store of `tribunal sweep`."),
@@ -262,58 +306,9 @@ impl Combination {
                 return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
             }
         }
-        self.tests().first().map_or(Ok(()), |test| TestArgs::parse(test).map(drop).map_err(refused))
-    }
-}
 
-/// Reads `2/5`, `auto` or `auto/5`. Returns the part, counted from 0, and the number of parts.
-fn shard(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<(u64, u64), String> {
-    let number = |name: &str| variable(name)?.trim().parse::<u64>().ok();
-    let (part, parts) = text.split_once('/').unwrap_or((text, ""));
-    let parts = parts.parse::<u64>().ok();
-    let found = if part == "auto" {
-        // Each system with its first number.
-        let systems = [
-            ("CI_NODE_INDEX", "CI_NODE_TOTAL", 1),
-            ("CIRCLE_NODE_INDEX", "CIRCLE_NODE_TOTAL", 0),
-            ("BUILDKITE_PARALLEL_JOB", "BUILDKITE_PARALLEL_JOB_COUNT", 0),
-            ("JOB_COMPLETION_INDEX", "", 0),
-        ];
-        let mut found = systems.into_iter().filter_map(|(index, total, first)| {
-            Some((number(index)?.checked_sub(first)?, parts.or_else(|| number(total))?))
-        });
-        let found = found.next().map(Ok).or_else(|| slurm_shard(&number, parts)).transpose()?;
-        found.ok_or("no known environment variable gives the part; write it, such as 2/5")?
-    } else {
-        let part = part.parse::<u64>().ok().and_then(|part| part.checked_sub(1));
-        part.zip(parts).ok_or_else(|| format!("{text:?} is not a part such as 2/5, nor auto"))?
-    };
-    if found.0 < found.1 {
-        Ok(found)
-    } else {
-        Err(format!("part {} of {} does not exist; parts count from 1, as in 2/5", found.0 + 1, found.1))
+        self.tests().first().map_or(Ok(()), |test| syntax.parse(test).map(drop).map_err(refused))
     }
-}
-
-/// Returns the part of a task of a Slurm array, and the number of parts unless that is given; `None` outside of an array. `number`
-/// reads a variable.
-fn slurm_shard(
-    number: &impl Fn(&str) -> Option<u64>,
-    parts: Option<u64>,
-) -> Option<Result<(u64, u64), String>> {
-    let task = |name: &str| number(&format!("SLURM_ARRAY_TASK_{name}"));
-    let (id, first, step) = (task("ID")?, task("MIN").unwrap_or(0), task("STEP").unwrap_or(1).max(1));
-    let count = parts.or_else(|| task("COUNT"))?;
-    let (offset, span) = (id.checked_sub(first)?, task("MAX").map(|last| last.saturating_sub(first)));
-    // Also refused in those tasks that would find a part, since others would never be run.
-    if offset % step != 0 || parts.is_none() && span.is_some_and(|span| span / step >= count) {
-        return Some(Err(
-            "the indices of the Slurm array have gaps; use a range such as --array=0-9 or 0-90:10, or \
-                         write the part, such as 2/5"
-                .to_owned(),
-        ));
-    }
-    Some(Ok((offset / step, count)))
 }
 
 #[cfg(test)]
@@ -351,48 +346,6 @@ mod tests {
         ] {
             let refused = plan(wrong, (0, 1)).tests().unwrap_err().to_string();
             assert!(refused.contains(why), "{wrong}: {refused}");
-        }
-    }
-
-    #[test]
-    fn parts_are_read_from_flags_and_variables() {
-        let with = |text: &str, set: &[(&str, &str)]| {
-            shard(text, |name| {
-                set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
-            })
-        };
-        assert_eq!(with("2/5", &[]), Ok((1, 5)));
-        assert_eq!(with("auto", &[("CI_NODE_INDEX", "5"), ("CI_NODE_TOTAL", "5")]), Ok((4, 5)));
-        assert_eq!(with("auto", &[("CIRCLE_NODE_INDEX", "0"), ("CIRCLE_NODE_TOTAL", "3")]), Ok((0, 3)));
-        let slurm =
-            [("SLURM_ARRAY_TASK_ID", "12"), ("SLURM_ARRAY_TASK_MIN", "10"), ("SLURM_ARRAY_TASK_COUNT", "4")];
-        assert_eq!(with("auto", &slurm), Ok((2, 4)));
-        assert_eq!(with("auto/6", &[("JOB_COMPLETION_INDEX", "5")]), Ok((5, 6)));
-        for (text, set) in [
-            ("auto", &[][..]),
-            ("0/5", &[]),
-            ("6/5", &[]),
-            ("5", &[]),
-            ("auto", &[("JOB_COMPLETION_INDEX", "5")]),
-        ] {
-            assert!(with(text, set).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn each_task_of_a_slurm_array_gets_its_own_part() {
-        let of = |values: [u64; 5]| {
-            let names = ["ID", "MIN", "MAX", "STEP", "COUNT"].map(|name| format!("SLURM_ARRAY_TASK_{name}"));
-            shard("auto", |name| {
-                names.iter().position(|known| known == name).map(|at| values[at].to_string())
-            })
-        };
-        assert_eq!([0, 4, 8, 12].map(|id| of([id, 0, 12, 4, 4])), [0, 1, 2, 3].map(|part| Ok((part, 4))));
-        // `1-8:3` ends before its maximum.
-        assert_eq!([1, 4, 7].map(|id| of([id, 1, 8, 3, 3])), [0, 1, 2].map(|part| Ok((part, 3))));
-        assert_eq!(of([5, 5, 5, 1, 1]), Ok((0, 1)));
-        for id in [1, 2, 9] {
-            assert!(of([id, 1, 9, 1, 3]).unwrap_err().contains("gaps"));
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::inputs::{Inputs, Rights};
 use super::kubectl::Kubectl;
 use super::{Job, pod};
+use crate::explore::sweep::child;
 use cluster::HarnessError;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ const KEPT_SECONDS: u32 = 3600;
 
 /// The exit codes of a container that would be the same at each attempt: those of a program that cannot be started, and that for
 /// wrong arguments, which older versions of Tribunal also have.
-const FINAL_EXIT_CODES: [u8; 4] = [126, 127, 128, pod::GIVEN_UP];
+const FINAL_EXIT_CODES: [u8; 4] = [126, 127, 128, child::REFUSED];
 
 /// What network namespaces and clock faults need.
 const CAPABILITIES: [&str; 3] = ["NET_ADMIN", "SYS_ADMIN", "SYS_PTRACE"];

@@ -2,7 +2,6 @@
 
 use super::run::on_this_machine;
 use crate::check::rules;
-use crate::cli::terminal;
 use crate::spec::rules::Rules;
 use crate::spec::{TestSpec, setup};
 use crate::store::run_directory::{RunDirectory, TestFile};
@@ -13,13 +12,14 @@ use std::sync::atomic::AtomicBool;
 use systems::SystemSpec;
 
 /// Returns the reports of the checks of a run. They are those of the definition as it is today, if the run was recorded in its
-/// directory or is `trusted`; otherwise the stored ones.
+/// directory or is `trusted`; otherwise the stored ones, and `warn` gets the reason.
 pub fn reports(
     run: &RunDirectory,
     test: &TestFile,
     history: &History,
     budget: &Budget,
     trusted: bool,
+    warn: impl FnOnce(&str),
 ) -> Vec<Report> {
     if test.application.checks.is_empty() {
         return Vec::new();
@@ -49,9 +49,7 @@ pub fn reports(
     };
     test.spec().ok_or_else(|| "its test.json does not describe it".to_owned()).and_then(again).unwrap_or_else(
         |why| {
-            terminal::warn(&format!(
-                "the checks of this run show their stored results, and were not repeated: {why}"
-            ));
+            warn(&format!("the checks of this run show their stored results, and were not repeated: {why}"));
             rules::stored(run, &test.application.checks, history)
         },
     )

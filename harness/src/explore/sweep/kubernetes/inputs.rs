@@ -1,7 +1,7 @@
 //! What the tests of a sweep need in a pod: files, passwords, rights and memory.
 
 use super::pod;
-use crate::cli::sweep::plan::Specs;
+use crate::explore::sweep::plan::Specs;
 use crate::spec::{Target, TestSpec, compose, passwords, programs, setup};
 use cluster::HarnessError;
 use std::collections::{BTreeMap, BTreeSet};

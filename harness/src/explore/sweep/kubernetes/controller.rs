@@ -5,11 +5,12 @@ use super::manifest::{self, CONTAINER, LABEL};
 use super::messages::{self, Assignment, Report};
 use super::status::{Events, Status};
 use super::{Job, Submission, pod, received_run};
-use crate::cli::sweep::results::TestLine;
-use crate::cli::sweep::{Limits, Shared, Sweep};
-use crate::cli::terminal::{self, progress};
+use crate::explore::Listener;
+use crate::explore::sweep::results::TestLine;
+use crate::explore::sweep::{Limits, Shared, Sweep};
 use crate::spec::passwords;
 use cluster::HarnessError;
+use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -30,18 +31,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// If the Job cannot be prepared. Later errors are part of the result.
-pub(in crate::cli::sweep) fn run(
+pub(super) fn run(
     sweep: &Sweep,
     submission: &Submission,
     limits: Limits,
     stop: &AtomicBool,
+    listener: &dyn Listener,
 ) -> Result<Shared, HarnessError> {
     let Submission { job, replaced, inputs, .. } = submission;
     let files =
         (!inputs.files.is_empty()).then(|| messages::pack(Path::new("/"), inputs.files.iter().cloned()));
     let files = files.transpose().map_err(|error| HarnessError::new("pack the files of the tests", error))?;
-    replaced.iter().for_each(remove_or_warn);
+
+    replaced.iter().for_each(|earlier| remove_or_warn(earlier, listener));
     job.write(&sweep.directory)?;
+
     let mut shared = sweep.shared()?;
     let left = shared.left.drain(..).map(|(number, test)| (number, passwords::hide(&test))).collect();
     let state = Mutex::new(State { shared, left, served: BTreeSet::new(), ended: BTreeSet::new() });
@@ -52,14 +56,17 @@ pub(in crate::cli::sweep) fn run(
         working_directory: &inputs.working_directory,
         limits,
         stop,
+        listener,
         state,
         begun: Instant::now(),
     };
+
     let ended = match controller.is_over() {
         true => Ok(()),
-        false => submit(submission).and_then(|()| thread::scope(|scope| controller.follow(scope))),
+        false => submit(submission, listener).and_then(|()| thread::scope(|scope| controller.follow(scope))),
     };
-    remove_or_warn(job);
+    remove_or_warn(job, listener);
+
     let State { mut shared, left, .. } =
         controller.state.into_inner().unwrap_or_else(PoisonError::into_inner);
     shared.left = left.into_iter().filter(|(_, test)| shared.is_wanted(test, sweep.max_anomalies)).collect();
@@ -74,32 +81,31 @@ fn look(job: &Job) -> Result<Status, HarnessError> {
 }
 
 /// Creates the Job and its Secret, unless the Job of an earlier attempt still runs.
-fn submit(Submission { job, inputs, manifest, .. }: &Submission) -> Result<(), HarnessError> {
+fn submit(
+    Submission { job, inputs, manifest, .. }: &Submission,
+    listener: &dyn Listener,
+) -> Result<(), HarnessError> {
     let status = look(job)?;
     let create = |what: &str, object: String| {
         job.kubectl.json(&format!("create the {what}"), &["create", "--filename=-"], &object)
     };
+
     let (uid, verb) = match status.uid.filter(|_| !status.has_ended) {
         Some(uid) => (uid, "attached to"),
         None => {
             remove(job)?;
-            (
-                create("Job", manifest.to_string())?["metadata"]["uid"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned(),
-                "submitted",
-            )
+            let created = create("Job", manifest.to_string())?;
+            (created["metadata"]["uid"].as_str().unwrap_or_default().to_owned(), "submitted")
         }
     };
-    let secret =
-        manifest::secret(job, &inputs.passwords, &uid).map(|secret| create("Secret", secret.to_string()));
-    if let Some(Err(error)) =
-        secret.filter(|created| created.as_ref().is_err_and(|error| !error.why.contains("AlreadyExists")))
-    {
-        return Err(error);
+
+    if let Some(secret) = manifest::secret(job, &inputs.passwords, &uid) {
+        // The Job of an earlier attempt may have its Secret already.
+        let error = create("Secret", secret.to_string()).err();
+        error.filter(|error| !error.why.contains("AlreadyExists")).map_or(Ok(()), Err)?;
     }
-    terminal::warn(&format!(
+
+    listener.warning(&format!(
         "{verb} the Job {} with {} parts in {}",
         job.name,
         job.parts,
@@ -115,13 +121,14 @@ fn remove(job: &Job) -> Result<(), HarnessError> {
     job.kubectl.text(&format!("remove the Job {}", job.name), &arguments, "").map(drop)
 }
 
-fn remove_or_warn(job: &Job) {
-    progress::show(&format!("removing the Job {}", job.name));
+fn remove_or_warn(job: &Job, listener: &dyn Listener) {
+    listener.status(&format!("removing the Job {}", job.name));
     let removed = remove(job);
-    progress::show("");
+    listener.status("");
+
     if let Err(error) = removed {
         let advice = format!("It expires by itself. To remove it now: kubectl delete job {}", job.name);
-        terminal::warn(&error.advise(advice).to_string());
+        listener.warning(&error.advise(advice).to_string());
     }
 }
 
@@ -143,6 +150,7 @@ struct Controller<'c> {
     working_directory: &'c Path,
     limits: Limits,
     stop: &'c AtomicBool,
+    listener: &'c dyn Listener,
     state: Mutex<State>,
     begun: Instant,
 }
@@ -212,6 +220,7 @@ impl<'c> Controller<'c> {
         let mut wait =
             Wait { since: Instant::now(), has_served: false, broken: None, printed: BTreeSet::new() };
         let (mut looked, mut changed) = (Instant::now(), Instant::now());
+
         while !self.is_over() {
             thread::sleep(POLL_INTERVAL);
             let before = connections.len();
@@ -220,9 +229,12 @@ impl<'c> Controller<'c> {
                 changed = Instant::now();
             }
             self.show_progress();
-            if looked.elapsed() < LOOKS[usize::from(changed.elapsed() > LOOKS[1])] || self.is_over() {
+
+            let is_steady = changed.elapsed() > LOOKS[1];
+            if looked.elapsed() < LOOKS[usize::from(is_steady)] || self.is_over() {
                 continue;
             }
+
             let status = look(self.job);
             looked = Instant::now();
             if let Ok(status) = &status {
@@ -236,6 +248,7 @@ impl<'c> Controller<'c> {
                     }
                 }
             }
+
             if self.has_ended(status, &mut wait)? {
                 break;
             }
@@ -246,7 +259,7 @@ impl<'c> Controller<'c> {
     fn show_progress(&self) {
         let State { shared, served, ended, .. } = &*self.state();
         let parts = format!("{} parts run, {} of {} have ended", served.len(), ended.len(), self.job.parts);
-        progress::show(&format!("{}; {parts}", shared.progress(self.sweep.left.len(), self.begun)));
+        self.listener.status(&format!("{}; {parts}", shared.progress(self.sweep.left.len(), self.begun)));
     }
 
     /// Returns whether the Job is complete.
@@ -258,6 +271,7 @@ impl<'c> Controller<'c> {
             (wait.since, wait.has_served, wait.broken) = (Instant::now(), true, None);
         }
         let is_late = wait.since.elapsed() > PATIENCE;
+
         let status = match status {
             Ok(Status { failure: Some(failure), .. }) => return Err(failure),
             Ok(Status { uid: None, .. }) => {
@@ -266,6 +280,7 @@ impl<'c> Controller<'c> {
             Ok(status) => status,
             Err(error) => Status { obstacle: Some(error), ..Status::default() },
         };
+
         let broken = wait.broken.clone().filter(|_| !status.running.is_empty());
         let events = if is_late { events(&self.job.kubectl, &self.job.name) } else { Events::default() };
         // A cluster that had room for a pod will have room again, and the warnings of pods that ran are old.
@@ -279,8 +294,9 @@ impl<'c> Controller<'c> {
             }
             _ => return Ok(status.has_ended),
         };
+
         if wait.printed.insert(notice.clone()) {
-            terminal::warn(&format!("waiting for pods: {notice}"));
+            self.listener.warning(&format!("waiting for pods: {notice}"));
         }
         if is_late {
             // The list of events may be long, so it is not read at each look.
@@ -300,7 +316,7 @@ impl<'c> Controller<'c> {
                 ["exec", "--stdin", pod, "--container", CONTAINER, "--", "tribunal", pod::CONNECT];
             let (mut command, errors) = (self.job.kubectl.command(&arguments), tempfile::tempfile()?);
             // Nothing else would end it if this process is killed.
-            linux::process::signal_on_parent_exit(&mut command, signal_hook::consts::SIGKILL);
+            linux::process::signal_on_parent_exit(&mut command, Signal::SIGKILL as i32);
             let mut process =
                 command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
             let (output, input) =

@@ -1,7 +1,7 @@
 //! The results of a sweep: one line for each test that ended, and a summary of the anomalies by kind.
 
 use crate::check::reach::Reach;
-use crate::cli::exit::Exit;
+use crate::explore::Conclusion;
 use crate::spec::command;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
@@ -75,19 +75,19 @@ impl TestLine {
         }
     }
 
-    /// Returns the exit code for the test.
-    pub fn exit(&self) -> Exit {
+    /// Returns what the test has shown.
+    pub fn conclusion(&self) -> Conclusion {
         match self.verdict.as_str() {
-            "valid" => Exit::Valid,
-            "invalid" => Exit::Invalid,
-            "unknown" => Exit::Unknown,
-            _ => Exit::Harness,
+            "valid" => Conclusion::Valid,
+            "invalid" => Conclusion::Invalid,
+            "unknown" => Conclusion::Unknown,
+            _ => Conclusion::Error,
         }
     }
 
     /// Returns whether the harness failed, so that the test has no verdict.
     pub fn is_error(&self) -> bool {
-        self.exit() == Exit::Harness
+        self.conclusion() == Conclusion::Error
     }
 }
 
@@ -251,10 +251,10 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
     (bug, others)
 }
 
-/// Returns the exit code of a sweep with these results, which is that of its worst test; at best unknown if it is incomplete.
-pub fn exit(results: &[TestLine]) -> Exit {
-    let best = if never_held(results).is_empty() { Exit::Valid } else { Exit::Unknown };
-    results.iter().map(TestLine::exit).fold(best, Exit::combine)
+/// Returns the conclusion of the worst test among these results; at best unknown if an assertion has never held.
+pub fn conclusion(results: &[TestLine]) -> Conclusion {
+    let best = if never_held(results).is_empty() { Conclusion::Valid } else { Conclusion::Unknown };
+    results.iter().map(TestLine::conclusion).fold(best, Conclusion::max)
 }
 
 /// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached what they describe.
@@ -284,7 +284,9 @@ pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
             (format!("{verdict}  {what}"), lines)
         })
         .collect();
-    groups.sort_by_key(|(_, lines)| (lines[0].exit() != Exit::Invalid, std::cmp::Reverse(lines.len())));
+    groups.sort_by_key(|(_, lines)| {
+        (lines[0].conclusion() != Conclusion::Invalid, std::cmp::Reverse(lines.len()))
+    });
     groups
 }
 
@@ -360,7 +362,7 @@ mod tests {
             "{page}"
         );
         assert!(page.contains("--seed 3\n") && !page.contains("--seed 7"), "the first seed is named: {page}");
-        assert_eq!(exit(&results), Exit::Invalid);
+        assert_eq!(conclusion(&results), Conclusion::Invalid);
     }
 
     #[test]
@@ -380,7 +382,10 @@ mod tests {
         let with =
             |held| TestLine { assertions: [("sold out".to_owned(), held)].into(), ..line(1, "valid", "") };
         let never = [with(false), line(2, "valid", "")];
-        assert_eq!([exit(&never), exit(&[with(false), with(true)])], [Exit::Unknown, Exit::Valid]);
+        assert_eq!(
+            [conclusion(&never), conclusion(&[with(false), with(true)])],
+            [Conclusion::Unknown, Conclusion::Valid]
+        );
         assert!(summary(&never, &BTreeMap::new()).contains("\"sold out\" of raft has held in no run"));
     }
 

@@ -1,6 +1,6 @@
 //! The runs that sweeps have kept: those of tests that were not valid, and the smallest one with each anomaly.
 
-use super::read_plan;
+use super::directory::read_plan;
 use crate::store::runs::{self, ListedRun};
 use cluster::HarnessError;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,11 @@
 //! Reads a recorded run so that it can be repeated, from its directory or from one file with everything that belongs to
 //! it.
 
-use super::trust;
+use super::trust::{self, Consent};
 use crate::check::analyze;
-use crate::cli::args::{STATIC_BINARY_VARIABLE, TestArgs};
 use crate::spec::passwords::SSH_PASSWORD_VARIABLE;
+use crate::spec::syntax::Syntax;
+use crate::spec::target::STATIC_BINARY_VARIABLE;
 use crate::spec::{Secret, Target, TestSpec};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
@@ -34,19 +35,25 @@ pub struct RecordedRun {
 
 impl RecordedRun {
     /// Opens a run directory, the latest run in a directory of runs, or a file `bug.tribunal` that `tribunal shrink`
-    /// wrote. If it was not recorded there, the user must consent to the programs that it names, or has done so (`trusted`).
+    /// wrote. If it was not recorded there, the user must `consent` to the programs that it names.
     ///
     /// # Errors
     /// If it cannot be read, is not a run of `tribunal test`, or is not trusted.
-    pub fn open(path: &Path, trusted: bool) -> Result<RecordedRun, HarnessError> {
+    pub fn open(
+        path: &Path,
+        syntax: &dyn Syntax,
+        consent: &dyn Consent,
+    ) -> Result<RecordedRun, HarnessError> {
         let portable = if path.is_file() { Portable::read(path)? } else { None };
         let unpacked = portable.as_ref().map(Portable::unpack).transpose();
         let unpacked =
             unpacked.map_err(|error| HarnessError::new(format!("unpack {}", path.display()), error))?;
-        let run = RecordedRun::read(path, unpacked)?;
-        if !portable.map_or_else(|| run.is_own(), |portable| is_in_own_run(path, &portable)) {
+        let run = RecordedRun::read(path, unpacked, syntax)?;
+
+        let is_own = portable.map_or_else(|| run.is_own(), |portable| is_in_own_run(path, &portable, syntax));
+        if !is_own {
             let doing = format!("repeat {}", path.display());
-            trust::confirm(&doing, std::slice::from_ref(&run.spec), &run.run_directory.path, trusted)?;
+            trust::confirm(&doing, std::slice::from_ref(&run.spec), &run.run_directory.path, consent)?;
         }
         Ok(run)
     }
@@ -64,12 +71,18 @@ impl RecordedRun {
     }
 
     /// Reads the run at `path`, or the files that were `unpacked` from it.
-    fn read(path: &Path, unpacked: Option<TempDir>) -> Result<RecordedRun, HarnessError> {
+    fn read(
+        path: &Path,
+        unpacked: Option<TempDir>,
+        syntax: &dyn Syntax,
+    ) -> Result<RecordedRun, HarnessError> {
         let failed = |why: &str| HarnessError::new(format!("repeat {}", path.display()), why);
         let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
         let run = source.run.clone().ok_or_else(|| failed("it is not a run of `tribunal test`"))?;
         let test = run.read_test_file()?.ok_or_else(|| failed("there is no test.json beside its history"))?;
-        let spec = test.spec().map_or_else(|| TestArgs::outline_of(&test.reproduce), Ok).map_err(|why| match test.reproduce.is_empty() {
+
+        // Early versions recorded only the command line.
+        let spec = test.spec().map_or_else(|| syntax.outline(&test.reproduce), Ok).map_err(|why| match test.reproduce.is_empty() {
             true => failed("its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"),
             false => failed(&format!("its test.json has unusable arguments: {why}")),
         })?;
@@ -87,8 +100,8 @@ impl RecordedRun {
 }
 
 /// Returns whether the portable file at `path` is still in the directory of the user's own run from which it was made.
-fn is_in_own_run(path: &Path, portable: &Portable) -> bool {
-    let beside = RecordedRun::read(&path.with_file_name("."), None).ok().filter(RecordedRun::is_own);
+fn is_in_own_run(path: &Path, portable: &Portable, syntax: &dyn Syntax) -> bool {
+    let beside = RecordedRun::read(&path.with_file_name("."), None, syntax).ok().filter(RecordedRun::is_own);
     let packed = beside.and_then(|run| Portable::of(&run.run_directory, &run.spec.system).ok());
     packed.is_some_and(|packed| packed.runs_the_same_as(portable))
 }

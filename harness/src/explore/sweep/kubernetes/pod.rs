@@ -2,15 +2,14 @@
 //! controller. They share files, so the tests do not depend on the connection.
 
 use super::messages::{self, Assignment, Report};
-use crate::cli::exit::Exit;
-use crate::cli::sweep::results::{self, ResultsFile, TestLine};
-use crate::cli::sweep::{Sweep, kept_runs, plan};
-use crate::cli::terminal::{self, signals};
+use crate::explore::Listener;
+use crate::explore::sweep::results::{self, ResultsFile, TestLine};
+use crate::explore::sweep::{Limits, Sweep, kept_runs, plan};
+use crate::spec::syntax::Syntax;
 use cluster::HarnessError;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
-use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -25,8 +24,6 @@ pub const COMMAND: &str = "sweep-part";
 pub const CONNECT: &str = "sweep-connect";
 /// The directory of the part in its pod.
 pub const DIRECTORY: &str = "/tribunal-sweep";
-/// The exit code of a pod that must not be replaced: that of [`Exit::Usage`].
-pub const GIVEN_UP: u8 = 254;
 
 /// The files in [`DIRECTORY`]: the [`Assignment`]; the [`Report::End`]; one that shows that the controller has recorded everything; and one
 /// that is written regularly while it is connected.
@@ -40,61 +37,79 @@ const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 const ALIVE_INTERVAL: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs as a process of a pod, if these arguments of the program request it.
-pub fn execute(arguments: &[OsString]) -> Option<Exit> {
-    let directory = Path::new(DIRECTORY);
-    match arguments {
-        [_, command, version] if command == COMMAND => {
-            terminal::start_logging();
-            Some(
-                run(directory, &version.to_string_lossy())
-                    .unwrap_or_else(|error| terminal::fail(&error, Exit::Usage)),
-            )
+/// The tests that the controller has assigned to this pod.
+pub struct Part {
+    /// A sweep of these tests in the directory of the pod.
+    pub sweep: Sweep,
+    limits: Limits,
+}
+
+impl Part {
+    /// Waits for the assignment of a controller with this version, and enters its working directory. Returns `None` if `stop` becomes
+    /// true before.
+    ///
+    /// # Errors
+    /// If the versions differ, the controller does not connect, or a directory cannot be used.
+    pub fn receive(
+        directory: &Path,
+        version: &str,
+        syntax: &dyn Syntax,
+        stop: &AtomicBool,
+    ) -> Result<Option<Part>, HarnessError> {
+        let own = env!("CARGO_PKG_VERSION");
+        if version != own {
+            let why = format!("the image has Tribunal {own}, not {version}");
+            return Err(HarnessError::new("run this part", why));
         }
-        [_, command] if command == CONNECT => {
-            let ended = connect(directory, &mut io::stdin().lock(), &mut io::stdout().lock());
-            let failed =
-                |error| terminal::fail(&HarnessError::new("serve the controller", error), Exit::Harness);
-            Some(ended.map_or_else(failed, |()| Exit::Valid))
+
+        if !wait_for(directory, ASSIGNMENT, stop)? {
+            return Ok(None);
         }
-        _ => None,
+        let Assignment { tests, max_anomalies, limits, working_directory } =
+            read(&directory.join(ASSIGNMENT)).map_err(|error| unusable(directory, &error))?;
+
+        let entered =
+            fs::create_dir_all(&working_directory).and_then(|()| env::set_current_dir(&working_directory));
+        entered
+            .map_err(|error| HarnessError::new(format!("enter {}", working_directory.display()), error))?;
+
+        let combinations: BTreeSet<&[String]> =
+            tests.iter().map(|(_, test)| results::combination(test)).collect();
+        let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), syntax);
+        let (directory, file) = (directory.to_owned(), ResultsFile::open(directory)?);
+        let sweep = Sweep {
+            directory,
+            file,
+            left: tests.into(),
+            specs,
+            max_anomalies,
+            first_seeds: Mutex::default(),
+        };
+        Ok(Some(Part { sweep, limits }))
+    }
+
+    /// Runs the tests, and waits until the controller has their results or `stop` is true. Returns whether it has them.
+    ///
+    /// # Errors
+    /// If the end cannot be recorded, or the controller does not connect.
+    pub fn run(&self, stop: &AtomicBool, listener: &dyn Listener) -> Result<bool, HarnessError> {
+        let directory = &self.sweep.directory;
+        let failure =
+            self.sweep.run_here(self.limits, stop, listener).map_or_else(Some, |state| state.failure);
+
+        // After a signal the part has not ended: another pod continues it.
+        if !stop.load(Ordering::Relaxed) {
+            let end = Report::End(failure.map(|error| (error.doing, error.why, error.advice)));
+            messages::write_at_once(&directory.join(END), &end)
+                .map_err(|error| unusable(directory, &error))?;
+        }
+
+        wait_for(directory, RELEASED, stop)
     }
 }
 
-/// Waits for the assignment, runs its tests, and waits until the controller has their results. After SIGTERM the pod fails, so that
-/// Kubernetes replaces it.
-fn run(directory: &Path, version: &str) -> Result<Exit, HarnessError> {
-    let own = env!("CARGO_PKG_VERSION");
-    if version != own {
-        return Err(HarnessError::new(
-            "run this part",
-            format!("the image has Tribunal {own}, not {version}"),
-        ));
-    }
-    let stop = signals::stop_flag()?;
-    let failed = |error| HarnessError::new(format!("use {}", directory.display()), error);
-    if !wait_for(directory, ASSIGNMENT, &stop)? {
-        return Ok(Exit::Harness);
-    }
-    let Assignment { tests, max_anomalies, limits, working_directory } =
-        read(&directory.join(ASSIGNMENT)).map_err(failed)?;
-    let entered =
-        fs::create_dir_all(&working_directory).and_then(|()| env::set_current_dir(&working_directory));
-    entered.map_err(|error| HarnessError::new(format!("enter {}", working_directory.display()), error))?;
-    terminal::print(&format!("{} tests\n", tests.len()));
-    let combinations: BTreeSet<&[String]> =
-        tests.iter().map(|(_, test)| results::combination(test)).collect();
-    let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), <[String]>::to_vec);
-    let (directory, file) = (directory.to_owned(), ResultsFile::open(directory)?);
-    let sweep =
-        Sweep { directory, file, left: tests.into(), specs, max_anomalies, first_seeds: Mutex::default() };
-    let directory = &sweep.directory;
-    let failure = sweep.run_here(limits, &stop).map_or_else(Some, |state| state.failure);
-    if !stop.load(Ordering::Relaxed) {
-        let end = Report::End(failure.map(|error| (error.doing, error.why, error.advice)));
-        messages::write_at_once(&directory.join(END), &end).map_err(failed)?;
-    }
-    Ok(if wait_for(directory, RELEASED, &stop)? { Exit::Valid } else { Exit::Harness })
+fn unusable(directory: &Path, error: &io::Error) -> HarnessError {
+    HarnessError::new(format!("use {}", directory.display()), error)
 }
 
 /// Waits until a file exists, or `stop` is true. Returns whether it exists.
@@ -120,7 +135,10 @@ fn read<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
 }
 
 /// Takes the assignment from the controller, and sends the results that it lacks until the part has ended.
-fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Write) -> io::Result<()> {
+///
+/// # Errors
+/// If the connection breaks, or a file cannot be used.
+pub fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Write) -> io::Result<()> {
     let is_assigned = directory.join(ASSIGNMENT).exists();
     messages::send(output, &Report::Ready { is_assigned }, None)?;
     let (assignment, files): (Assignment, _) = messages::receive(input)?;
@@ -128,6 +146,7 @@ fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Write) 
         files.map_or(Ok(()), |files| messages::unpack(files, Path::new("/")))?;
         messages::write_at_once(&directory.join(ASSIGNMENT), &assignment)?;
     }
+
     let mut wanted: BTreeMap<Vec<String>, usize> =
         assignment.tests.into_iter().map(|(number, test)| (test, number)).collect();
     let file = OpenOptions::new().read(true).append(true).create(true).open(directory.join(results::FILE))?;
@@ -146,11 +165,13 @@ fn connect(directory: &Path, input: &mut impl BufRead, output: &mut impl Write) 
                 messages::send(output, &Report::Result(number, Box::new(result)), store.as_ref())?;
             }
         }
+
         if let Ok(end) = end {
             messages::send(output, &end, None)?;
             // Without the confirmation, the controller connects again.
             return input.read_exact(&mut [0]).and_then(|()| fs::write(directory.join(RELEASED), ""));
         }
+
         if alive.is_none_or(|alive| alive.elapsed() > ALIVE_INTERVAL) {
             messages::send(output, &Report::Alive, None)
                 .and_then(|()| fs::write(directory.join(CONTACT), "."))?;

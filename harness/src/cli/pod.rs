@@ -1,0 +1,43 @@
+//! The hidden commands that run in the pods of `tribunal sweep --kubernetes`.
+
+use super::exit::Exit;
+use super::syntax::CommandLine;
+use super::terminal::{self, Terminal, signals};
+use crate::explore::sweep::kubernetes::pod::{self, Part};
+use cluster::HarnessError;
+use std::ffi::OsString;
+use std::io::{stdin, stdout};
+use std::path::Path;
+
+/// Runs as a process of a pod, if these arguments of the program request it.
+pub fn execute(arguments: &[OsString]) -> Option<Exit> {
+    let directory = Path::new(pod::DIRECTORY);
+    match arguments {
+        [_, command, version] if command == pod::COMMAND => {
+            terminal::start_logging();
+            // Kubernetes does not replace a pod that ends with `Exit::Usage`.
+            let ended = run_part(directory, &version.to_string_lossy());
+            Some(ended.unwrap_or_else(|error| terminal::fail(&error, Exit::Usage)))
+        }
+        [_, command] if command == pod::CONNECT => {
+            Some(match pod::connect(directory, &mut stdin().lock(), &mut stdout().lock()) {
+                Ok(()) => Exit::Valid,
+                Err(error) => {
+                    terminal::fail(&HarnessError::new("serve the controller", error), Exit::Harness)
+                }
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Runs the tests of this pod. After SIGTERM it fails, so that Kubernetes replaces it.
+fn run_part(directory: &Path, version: &str) -> Result<Exit, HarnessError> {
+    let stop = signals::stop_flag()?;
+    let Some(part) = Part::receive(directory, version, &CommandLine, &stop)? else {
+        return Ok(Exit::Harness);
+    };
+
+    terminal::print(&format!("{} tests\n", part.sweep.tests_left()));
+    Ok(if part.run(&stop, &Terminal)? { Exit::Valid } else { Exit::Harness })
+}

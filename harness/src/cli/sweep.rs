@@ -1,0 +1,160 @@
+//! `tribunal sweep` and `tribunal merge`: run many tests, and print their anomalies in groups.
+
+use super::args::{MergeArgs, MoreSweepArgs, SweepArgs};
+use super::consent::User;
+use super::exit::Exit;
+use super::syntax::CommandLine;
+use super::terminal::{self, Terminal, github, signals};
+use crate::explore::sweep::kubernetes::{JobOptions, Submission};
+use crate::explore::sweep::merge::Merged;
+use crate::explore::sweep::plan::{PlanOptions, SweepPlan};
+use crate::explore::sweep::results::{self, TestLine};
+use crate::explore::sweep::smallest::Smallest;
+use crate::explore::sweep::{Findings, Limits, Sweep, detection, directory};
+use crate::recorded::run::RecordedRun;
+use cluster::HarnessError;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The arguments of `tribunal sweep` as the library takes them.
+struct Options {
+    plan: PlanOptions,
+    job: JobOptions,
+    limits: Limits,
+    shrinks: bool,
+}
+
+fn options(args: &SweepArgs, more: &MoreSweepArgs) -> Options {
+    let plan = PlanOptions {
+        suite: args.suite.clone(),
+        seeds: args.seeds.clone(),
+        systems: args.systems.clone(),
+        workloads: args.workload.clone(),
+        bugs: args.bug.clone(),
+        test_options: args.options.clone(),
+        no_swarm: more.no_swarm,
+        shard: args.shard.clone(),
+        max_anomalies: args.max_anomalies,
+    };
+    let job = JobOptions {
+        image: more.kubernetes.clone(),
+        parts: more.parts,
+        threads: args.jobs,
+        patch: more.pod.clone(),
+        dry_run: more.dry_run,
+        resume: args.resume.clone(),
+        store: args.store.clone(),
+    };
+    let limits = Limits { jobs: args.jobs, time_budget: args.time_budget, fail_fast: args.fail_fast };
+    Options { plan, job, limits, shrinks: !args.no_shrink }
+}
+
+/// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last one, at best
+/// `Exit::Unknown`. `trusted` is `--trust`.
+pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
+    terminal::start_logging();
+    let options = options(args, more);
+    let JobOptions { resume, store, dry_run, .. } = &options.job;
+
+    let plan = match resume {
+        Some(sweep) => directory::resume(sweep, &CommandLine, &User { trusted }),
+        None => SweepPlan::of(&options.plan, &CommandLine),
+    };
+    let prepared = plan.and_then(|plan| Ok((Submission::of(&options.job, &plan, &CommandLine)?, plan)));
+    let (submission, plan) = match prepared {
+        Ok(prepared) => prepared,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+
+    if let Some(submission) = &submission {
+        if *dry_run {
+            return terminal::print_result(&submission.describe());
+        }
+        if let Err(error) = submission.check_rights() {
+            return terminal::fail(&error, Exit::Harness);
+        }
+    }
+
+    let directory = resume.clone().map_or_else(|| directory::create(store, &plan), Ok);
+    match directory.and_then(|directory| Sweep::open(directory, &plan, &CommandLine)) {
+        Ok(sweep) => run(&sweep, submission.as_ref(), &options)
+            .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
+        Err(error) => terminal::fail(&error, Exit::Usage),
+    }
+}
+
+/// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all results.
+fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Result<Exit, HarnessError> {
+    let (stop, directory) = (signals::stop_flag()?, sweep.directory().display());
+    terminal::print(&format!("{} tests, results in {directory}\n", sweep.tests_left()));
+
+    let Findings { results, left, failure, conclusion } = match submission {
+        Some(submission) => submission.run(sweep, options.limits, &stop, &Terminal)?,
+        None => sweep.run(options.limits, &stop, &Terminal)?,
+    };
+
+    // `--trust` covers the plan, but not the runs that came with it.
+    let open = |run: &Path| RecordedRun::open(run, &CommandLine, &User { trusted: false });
+    let smallest = match options.shrinks && failure.is_none() {
+        true => sweep.shrink(&results, open, &stop, &Terminal),
+        false => Smallest::default(),
+    };
+
+    publish(&results, &smallest.runs);
+    let missing = match (left, smallest.unfinished) {
+        (0, 0) => None,
+        (0, anomalies) => Some(format!("{anomalies} anomalies were not shrunk to the end")),
+        (tests, _) => Some(format!("{tests} tests were not run")),
+    };
+    if let Some(missing) = missing {
+        terminal::warn(&format!("{missing}; continue with --resume {directory}"));
+    }
+
+    // An anomaly counts even if a later test could not be run.
+    let exit = Exit::of(conclusion);
+    Ok(failure.map_or(exit, |failure| exit.combine(terminal::fail(&failure, Exit::Harness))))
+}
+
+/// Prints the results of all shards of a sweep together: the parts of its tests that ran on different machines (`--shard`).
+/// Returns the exit code of the worst test; a test without a result counts as `Exit::Unknown`.
+pub fn merge(args: &MergeArgs) -> Exit {
+    terminal::start_logging();
+    let merged = match Merged::of(&args.sweeps) {
+        Ok(merged) => merged,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+
+    if merged.has_conflicts {
+        terminal::warn(
+            "some tests have different results in these directories, and the worst one counts; leave out those of \
+             earlier sweeps",
+        );
+    }
+    publish(&merged.results, &BTreeMap::new());
+    if merged.missing > 0 {
+        let missing = merged.missing;
+        terminal::warn(&format!(
+            "{missing} tests have no result; continue their sweeps with `tribunal sweep --resume DIR`"
+        ));
+    }
+
+    Exit::of(merged.conclusion())
+}
+
+/// Prints the results, also where GitHub Actions shows them.
+fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
+    let page = results::summary(results, smallest) + &results::reached(results) + &detection::table(results);
+    terminal::print(&page);
+
+    results.iter().for_each(|line| {
+        terminal::data(|| {
+            serde_json::to_value(line).unwrap_or_else(|error| json!({"error": error.to_string()}))
+        })
+    });
+
+    let titles = results::groups(results)
+        .into_iter()
+        .map(|(name, runs)| (name, Exit::of(runs[0].conclusion()), results::reproduce_command(&runs)));
+    github::publish_groups(titles, &page);
+}

@@ -1,0 +1,22 @@
+//! Lends the parser of the command line to the library.
+
+use super::args::{TestArgs, typed};
+use crate::spec::TestSpec;
+use crate::spec::syntax::Syntax;
+
+/// The syntax of `tribunal test`.
+pub struct CommandLine;
+
+impl Syntax for CommandLine {
+    fn normalize(&self, arguments: &[String]) -> Vec<String> {
+        typed::of_test(arguments)
+    }
+
+    fn parse(&self, words: &[String]) -> Result<TestSpec, String> {
+        TestArgs::parse(words).map(|(args, more)| more.added_to(args.outline()))
+    }
+
+    fn outline(&self, words: &[String]) -> Result<TestSpec, String> {
+        TestArgs::outline_of(words)
+    }
+}

@@ -1,0 +1,96 @@
+//! The directory of a sweep, with its plan.
+
+use super::plan::{self, SweepPlan};
+use crate::recorded::trust::{self, Consent};
+use crate::spec::passwords;
+use crate::spec::syntax::Syntax;
+use crate::store::run_directory::create_numbered;
+use crate::store::seal::seal;
+use cluster::HarnessError;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The name of the file with the plan of a sweep.
+const PLAN: &str = "sweep.json";
+/// The name of the file that shows that the sweep was created in its directory.
+const SEAL: &str = "seal";
+
+/// Creates the directory of a new sweep in `store`.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn create(store: &Path, plan: &SweepPlan) -> Result<PathBuf, HarnessError> {
+    create_at(store, &jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string(), plan)
+}
+
+/// Creates the directory of a sweep that began at this time.
+fn create_at(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, HarnessError> {
+    // Machines start their parts at the same time, and their directories may be collected in one later.
+    let name = match plan.shard {
+        (_, 1) => format!("sweep-{started}"),
+        (part, parts) => format!("sweep-{started}-{}of{parts}", part + 1),
+    };
+
+    let failed =
+        |error: std::io::Error| HarnessError::new(format!("create a sweep in {}", store.display()), error);
+    fs::create_dir_all(store).map_err(failed)?;
+    let directory = create_numbered(store, &name).map_err(failed)?;
+
+    let text =
+        serde_json::to_string_pretty(&plan.without_passwords()).map_err(|error| failed(error.into()))?;
+    fs::write(directory.join(SEAL), seal(&directory, &text)).map_err(failed)?;
+    fs::write(directory.join(PLAN), text).map_err(failed)?;
+    Ok(directory)
+}
+
+/// Reads the plan of a sweep to continue it. Unless the sweep was created in this directory, the user must `consent` to the programs
+/// that it names.
+///
+/// # Errors
+/// If it cannot be read, or is not trusted.
+pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Result<SweepPlan, HarnessError> {
+    let plan = read_plan(sweep)?;
+    let read = |name| fs::read_to_string(sweep.join(name)).unwrap_or_default();
+    if read(SEAL) == seal(sweep, &read(PLAN)) {
+        return Ok(plan);
+    }
+
+    let combinations: BTreeSet<Vec<String>> = plan.combinations().collect();
+    let tests = combinations.iter().map(|words| plan::spec(&passwords::replace(words), syntax));
+    let tests = tests.collect::<Result<Vec<_>, _>>()?;
+    trust::confirm(&format!("continue the sweep in {}", sweep.display()), &tests, sweep, consent)?;
+    Ok(plan)
+}
+
+/// Reads the plan of the sweep in this directory.
+///
+/// # Errors
+/// If it is not the directory of a sweep.
+pub fn read_plan(sweep: &Path) -> Result<SweepPlan, HarnessError> {
+    let path = sweep.join(PLAN);
+    let failed = |why: String| {
+        HarnessError::new(format!("read {}", path.display()), why)
+            .advise("Name a directory that `tribunal sweep` created.")
+    };
+    let bytes = fs::read(&path).map_err(|error| failed(error.to_string()))?;
+    serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::explore::sweep::tests::plan;
+
+    #[test]
+    fn sweeps_that_begin_in_the_same_millisecond_have_directories_of_their_own() {
+        let store = tempfile::tempdir().unwrap();
+        let names = [(0, 2), (1, 2), (0, 1), (0, 1)].map(|(part, parts)| {
+            let directory = create_at(store.path(), "20260314T092653.589", &plan(part, parts)).unwrap();
+            assert!(directory.join(PLAN).is_file());
+            directory.file_name().unwrap().to_string_lossy().into_owned()
+        });
+        let ends = names.each_ref().map(|name| name.trim_start_matches("sweep-20260314T092653.589"));
+        assert_eq!(ends, ["-1of2", "-2of2", "", "-2"]);
+    }
+}

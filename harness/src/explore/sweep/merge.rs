@@ -1,0 +1,117 @@
+//! Combines the results of the shards of a sweep: the parts of its tests that ran on different machines.
+
+use super::directory;
+use super::plan::SweepPlan;
+use super::results::{self, TestLine};
+use crate::explore::Conclusion;
+use cluster::HarnessError;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+/// The results of all shards of a sweep.
+pub struct Merged {
+    /// The result of each test that has one.
+    pub results: Vec<TestLine>,
+    /// The number of tests without a result.
+    pub missing: usize,
+    /// Whether a test has different verdicts in different directories.
+    pub has_conflicts: bool,
+}
+
+impl Merged {
+    /// Reads the sweeps in these directories, of which there is at least one. Of several verdicts of a test, the worst one counts; an
+    /// error counts only if there is no verdict.
+    ///
+    /// # Errors
+    /// If one cannot be read, or they are not parts of the same sweep.
+    pub fn of(sweeps: &[PathBuf]) -> Result<Merged, HarnessError> {
+        let whole = whole_plan(sweeps)?;
+        let wanted: BTreeSet<Vec<String>> = whole.tests()?.into_iter().collect();
+        let all = sweeps.iter().map(|sweep| results::read(sweep)).collect::<Result<Vec<_>, _>>()?;
+
+        let mut results: BTreeMap<Vec<String>, TestLine> = BTreeMap::new();
+        let mut has_conflicts = false;
+        for line in all.into_iter().flatten().filter(|line| wanted.contains(&line.test)) {
+            if let Some(other) = results.get(&line.test).filter(|other| !other.is_error()) {
+                has_conflicts |= !line.is_error() && other.conclusion() != line.conclusion();
+                if line.is_error() || line.conclusion() <= other.conclusion() {
+                    continue;
+                }
+            }
+            results.insert(line.test.clone(), line);
+        }
+
+        let missing = count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX));
+        Ok(Merged { results: results.into_values().collect(), missing, has_conflicts })
+    }
+
+    /// Returns the conclusion of the worst test. One without a result counts as unknown.
+    pub fn conclusion(&self) -> Conclusion {
+        let best = if self.missing > 0 { Conclusion::Unknown } else { Conclusion::Valid };
+        results::conclusion(&self.results).max(best)
+    }
+}
+
+/// Returns the plan of which these sweeps are parts.
+fn whole_plan(sweeps: &[PathBuf]) -> Result<SweepPlan, HarnessError> {
+    let plans = sweeps.iter().map(|sweep| directory::read_plan(sweep)).collect::<Result<Vec<_>, _>>()?;
+    if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| plan.suite != plans[0].suite) {
+        let (first, other) = (sweeps[0].display(), other.display());
+        let why = format!("{first} and {other} are parts of different sweeps");
+        return Err(HarnessError::new("merge these results", why));
+    }
+
+    Ok(SweepPlan { shard: (0, 1), ..plans[0].clone() })
+}
+
+/// Counts the `wanted` tests without a result, except for those that were left out because of `max_anomalies`.
+fn count_missing(
+    wanted: &BTreeSet<Vec<String>>,
+    results: &BTreeMap<Vec<String>, TestLine>,
+    max_anomalies: u32,
+) -> usize {
+    let mut anomalies: BTreeMap<&[String], u32> = BTreeMap::new();
+    for line in results.values().filter(|line| line.verdict == "invalid") {
+        *anomalies.entry(results::combination(&line.test)).or_default() += 1;
+    }
+
+    let is_missing = |test: &&Vec<String>| {
+        !results.contains_key(*test)
+            && anomalies.get(results::combination(test)).is_none_or(|count| *count < max_anomalies)
+    };
+    wanted.iter().filter(is_missing).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::explore::sweep::results::ResultsFile;
+    use crate::explore::sweep::tests::plan;
+
+    #[test]
+    fn the_worst_verdict_of_a_test_counts_and_an_error_only_without_a_verdict() {
+        let store = tempfile::tempdir().unwrap();
+        let sweep_with = |verdict: &str| {
+            let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
+            let test = plan(0, 1).tests().unwrap().swap_remove(0);
+            let (verdict, what) = (verdict.to_owned(), String::new());
+            let line = TestLine::of(test, &verdict, &what);
+            ResultsFile::open(&directory).unwrap().add(&line).unwrap();
+            directory
+        };
+        for (verdicts, conclusion) in [
+            (&["valid", "invalid", "unknown"][..], Conclusion::Invalid),
+            (&["error", "valid"], Conclusion::Valid),
+            (&["unknown", "error"], Conclusion::Unknown),
+            (&["error", "error"], Conclusion::Error),
+        ] {
+            let sweeps: Vec<PathBuf> = verdicts.iter().map(|verdict| sweep_with(verdict)).collect();
+            let Merged { results, missing, .. } = Merged::of(&sweeps).unwrap();
+            assert_eq!(
+                (results.len(), missing, results::conclusion(&results)),
+                (1, 3, conclusion),
+                "{verdicts:?}"
+            );
+        }
+    }
+}

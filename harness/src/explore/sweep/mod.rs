@@ -1,0 +1,402 @@
+//! Runs many tests and groups their anomalies.
+//!
+//! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that have none, or only an
+//! error.
+
+mod child;
+pub mod detection;
+pub mod directory;
+pub mod kept_runs;
+// Its archives need the crate `tar`.
+#[cfg(feature = "cli")]
+pub mod kubernetes;
+pub mod merge;
+mod one_test;
+pub mod plan;
+pub mod results;
+mod shard;
+pub mod smallest;
+
+use super::{Conclusion, Listener};
+use crate::spec::syntax::Syntax;
+use crate::spec::{TestSpec, passwords};
+use child::Ended;
+use cluster::HarnessError;
+use plan::SweepPlan;
+use results::{ResultsFile, Subject, TestLine};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// A combination, and the name of an anomaly.
+type AnomalyOf = (Vec<String>, String);
+
+/// A sweep whose tests may have run in part.
+pub struct Sweep {
+    directory: PathBuf,
+    file: ResultsFile,
+    /// The tests without a verdict, with their numbers.
+    left: VecDeque<(usize, Vec<String>)>,
+    /// The test of each combination.
+    specs: plan::Specs,
+    /// The number of anomalies after which a combination is tested with no further seed.
+    max_anomalies: u32,
+    /// The lowest seed that has shown each anomaly of each combination with a known bug.
+    first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
+}
+
+/// How many tests run at a time, and when no further one is started.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Limits {
+    /// The number of tests at a time; `None` to choose it by their targets.
+    pub jobs: Option<u16>,
+    pub time_budget: Option<Duration>,
+    /// Whether the first anomaly ends the sweep.
+    pub fail_fast: bool,
+}
+
+/// What a sweep has found, together with its earlier attempts.
+pub struct Findings {
+    pub results: Vec<TestLine>,
+    /// The number of tests that were not run.
+    pub left: usize,
+    /// The error that ended the sweep.
+    pub failure: Option<HarnessError>,
+    /// That of the worst test, without the `failure`; at best unknown if a signal ended the sweep before its last test.
+    pub conclusion: Conclusion,
+}
+
+/// What the threads of a sweep share.
+struct Shared {
+    left: VecDeque<(usize, Vec<String>)>,
+    done: usize,
+    invalid: usize,
+    /// The number of anomalies of each combination, which is a test without its seed.
+    anomalies: BTreeMap<Vec<String>, u32>,
+    /// Ends the sweep.
+    failure: Option<HarnessError>,
+}
+
+impl Shared {
+    /// Counts the result of a test.
+    fn count(&mut self, line: &TestLine) {
+        if line.verdict == "invalid" {
+            *self.anomalies.entry(results::combination(&line.test).to_vec()).or_default() += 1;
+        }
+    }
+
+    /// Returns whether the combination of a test without passwords has fewer anomalies than `max_anomalies`.
+    fn is_wanted(&self, test: &[String], max_anomalies: u32) -> bool {
+        self.anomalies.get(results::combination(test)).copied().unwrap_or(0) < max_anomalies
+    }
+
+    /// Takes the next test that is wanted.
+    fn next(&mut self, max_anomalies: u32) -> Option<(usize, Vec<String>)> {
+        loop {
+            let (number, test) = self.left.pop_front()?;
+            if self.is_wanted(&passwords::hide(&test), max_anomalies) {
+                return Some((number, test));
+            }
+        }
+    }
+
+    /// Returns the line that shows the progress of `total` tests.
+    fn progress(&self, total: usize, begun: Instant) -> String {
+        let rate = self.done as f64 / begun.elapsed().as_secs_f64();
+        format!("{} of {total} tests, {} invalid, {rate:.1}/s", self.done, self.invalid)
+    }
+}
+
+impl Sweep {
+    /// Opens the sweep with this plan in its directory, which [`directory::create`] has made now or earlier.
+    ///
+    /// # Errors
+    /// If the seeds are invalid, the results cannot be read, or another process runs the sweep.
+    pub fn open(directory: PathBuf, plan: &SweepPlan, syntax: &dyn Syntax) -> Result<Sweep, HarnessError> {
+        let (tests, specs) = (plan.tests()?, plan.specs(syntax));
+        let file = ResultsFile::open(&directory)?;
+
+        let verdicts = results::read(&directory)?.into_iter().filter(|line| !line.is_error());
+        let done: BTreeSet<Vec<String>> = verdicts.map(|line| line.test).collect();
+        let is_left = |(_, test): &(usize, Vec<String>)| !done.contains(&passwords::hide(test));
+        let left = tests.into_iter().enumerate().filter(is_left).collect();
+
+        let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
+        Ok(Sweep { directory, file, left, specs, max_anomalies, first_seeds: Mutex::default() })
+    }
+
+    /// Returns the directory of the sweep.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Returns the number of tests that had no verdict when the sweep was opened.
+    pub fn tests_left(&self) -> usize {
+        self.left.len()
+    }
+
+    /// Runs the tests that are left on this machine, until none is left, a limit is reached, or `stop` is true.
+    ///
+    /// # Errors
+    /// If the harness failed before any test had a result. Later errors are part of the findings.
+    pub fn run(
+        &self,
+        limits: Limits,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<Findings, HarnessError> {
+        self.findings(self.run_here(limits, stop, listener)?, stop)
+    }
+
+    /// Returns the state in which the tests that are left begin.
+    fn shared(&self) -> Result<Shared, HarnessError> {
+        let mut shared = Shared {
+            left: self.left.clone(),
+            done: 0,
+            invalid: 0,
+            anomalies: BTreeMap::new(),
+            failure: None,
+        };
+        results::read(&self.directory)?.iter().for_each(|line| shared.count(line));
+        Ok(shared)
+    }
+
+    /// Runs the tests in threads, and returns the state in which they end.
+    fn run_here(
+        &self,
+        limits: Limits,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<Shared, HarnessError> {
+        let processors = thread::available_parallelism().map_or(1, usize::from);
+        // Tests in a simulator or a virtual machine of their own do not affect each other.
+        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.is_deterministic());
+        let threads = limits.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
+
+        let begun = Instant::now();
+        let shared = Mutex::new(self.shared()?);
+        thread::scope(|scope| {
+            for _ in 0..threads.min(self.left.len()) {
+                scope.spawn(|| self.work(limits, &shared, begun, stop, listener));
+            }
+        });
+
+        listener.status("");
+        Ok(shared.into_inner().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Collects all results after the tests have ended in this state.
+    fn findings(
+        &self,
+        Shared { left, failure, .. }: Shared,
+        stop: &AtomicBool,
+    ) -> Result<Findings, HarnessError> {
+        let results = [results::read(&self.directory)?, self.file.unwritten()].concat();
+        let failure = match failure {
+            Some(failure) if results.is_empty() => return Err(failure),
+            failure => failure,
+        };
+
+        // Limits such as the time budget leave out tests on purpose, a signal does not.
+        let is_cut_short = stop.load(Ordering::Relaxed) && !left.is_empty();
+        let best = if is_cut_short { Conclusion::Unknown } else { Conclusion::Valid };
+        Ok(Findings {
+            conclusion: results::conclusion(&results).max(best),
+            results,
+            left: left.len(),
+            failure,
+        })
+    }
+
+    /// Runs tests until none is left.
+    fn work(
+        &self,
+        limits: Limits,
+        shared: &Mutex<Shared>,
+        begun: Instant,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) {
+        let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
+        loop {
+            let mut state = lock();
+            let is_over = stop.load(Ordering::Relaxed)
+                || state.failure.is_some()
+                || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
+                || limits.fail_fast && state.invalid > 0;
+            let next = if is_over { None } else { state.next(self.max_anomalies) };
+            let Some((number, test)) = next else { return };
+            drop(state);
+
+            let result = self.test(number, &test, stop, listener);
+
+            let mut state = lock();
+            self.finish(&mut state, (number, test), result, stop.load(Ordering::Relaxed));
+            listener.status(&state.progress(self.left.len(), begun));
+        }
+    }
+
+    /// Records the result of a test, or leaves the test for later if there is none. `is_stopped` says whether a signal has
+    /// ended the sweep.
+    fn finish(
+        &self,
+        state: &mut Shared,
+        test: (usize, Vec<String>),
+        result: Result<TestLine, HarnessError>,
+        is_stopped: bool,
+    ) {
+        match result {
+            // Ctrl-C also ends the tests in progress. They run again later, but real processes may not repeat an anomaly.
+            Ok(line) if is_stopped && line.verdict != "invalid" => state.left.push_back(test),
+            Ok(line) => {
+                state.done += 1;
+                state.invalid += usize::from(line.verdict == "invalid");
+                state.count(&line);
+                let written = self.file.add(&line);
+                state.failure = state.failure.take().or(written.err());
+            }
+            Err(error) => {
+                state.left.push_back(test);
+                state.failure = state.failure.take().or(Some(error));
+            }
+        }
+    }
+
+    /// Returns the test with this number and these arguments, whose passwords may be hidden. It has a store of its own.
+    fn spec(&self, number: usize, test: &[String]) -> Result<TestSpec, HarnessError> {
+        let combination = results::combination(test);
+        let hidden = || {
+            self.specs.iter().find(|(words, _)| passwords::hide(words) == combination).map(|(_, spec)| spec)
+        };
+        let spec = self.specs.get(combination).or_else(hidden);
+        let spec = spec
+            .ok_or_else(|| HarnessError::new("run a test", "it is not in the plan of the sweep"))?
+            .clone()?;
+
+        Ok(TestSpec {
+            store: kept_runs::store_of(&self.directory, number),
+            seed: results::seed(test),
+            ..spec
+        })
+    }
+
+    /// Runs one test.
+    fn test(
+        &self,
+        number: usize,
+        test: &[String],
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<TestLine, HarnessError> {
+        let (spec, begun) = (self.spec(number, test)?, Instant::now());
+
+        // A swarm finds a known bug again and again, and its files take longer than the run.
+        let is_known = |anomaly: &str| {
+            let mut seeds = self.first_seeds.lock().unwrap_or_else(PoisonError::into_inner);
+            let first =
+                seeds.entry((results::combination(test).to_vec(), anomaly.to_owned())).or_insert(spec.seed);
+            *first = spec.seed.min(*first);
+            spec.swarm && spec.bug.is_some() && *first < spec.seed
+        };
+
+        let preview = one_test::preview(&spec, stop);
+        let ended = one_test::complete(&spec, preview, is_known, stop, listener)?;
+        Ok(result_line(test, spec, ended, begun.elapsed()))
+    }
+}
+
+/// Returns the record of a test with these arguments, which has ended after this time.
+fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) -> TestLine {
+    let Ended { verdict, reason, error, run, assertions, reach } = ended;
+    // Advice follows on other lines.
+    let error = error.and_then(|error| error.lines().next().map(str::to_owned));
+
+    TestLine {
+        test: passwords::hide(test),
+        subject: Subject { system: spec.system, bug: spec.bug, seed: spec.seed },
+        verdict: verdict.map_or_else(|| "error".to_owned(), |verdict| verdict.to_string()),
+        what: if verdict.is_some() { reason } else { error }.unwrap_or_default(),
+        run,
+        assertions,
+        reach,
+        seconds: time.as_secs_f64(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::syntax::CommandLine;
+    use crate::run::Silent;
+    use merge::Merged;
+    use plan::PlanOptions;
+    use serde_json::json;
+
+    /// Returns the plan of one part of a sweep over four seeds.
+    pub fn plan(part: u64, parts: u64) -> SweepPlan {
+        let suite = json!({"seeds": "4", "test": [{"systems": ["raft"]}]});
+        serde_json::from_value(json!({"suite": suite, "shard": [part, parts]})).unwrap()
+    }
+
+    #[test]
+    fn a_test_that_ended_with_an_error_runs_again_and_its_later_result_counts() {
+        let store = tempfile::tempdir().unwrap();
+        let directory = directory::create(store.path(), &plan(0, 1)).unwrap();
+        let add = |number: usize, verdict: &str| {
+            let test = plan(0, 1).tests().unwrap().swap_remove(number);
+            let (verdict, what) = (verdict.to_owned(), String::new());
+            let line = TestLine::of(test, &verdict, &what);
+            ResultsFile::open(&directory).unwrap().add(&line).unwrap();
+        };
+        let left = || {
+            let sweep = Sweep::open(directory.clone(), &plan(0, 1), &CommandLine).unwrap();
+            sweep.left.into_iter().map(|(number, _)| number).collect::<Vec<_>>()
+        };
+        add(0, "valid");
+        add(1, "error");
+        assert_eq!(left(), [1, 2, 3]);
+        add(1, "unknown");
+        assert_eq!(left(), [2, 3]);
+        let Merged { results, missing, .. } = Merged::of(std::slice::from_ref(&directory)).unwrap();
+        assert_eq!((results.len(), missing, results::conclusion(&results)), (2, 2, Conclusion::Unknown));
+    }
+
+    #[test]
+    fn an_anomaly_that_a_test_had_shown_before_a_signal_is_kept() {
+        let store = tempfile::tempdir().unwrap();
+        let words = |text: &str| text.split(' ').map(str::to_owned).collect();
+        let options = PlanOptions {
+            seeds: "8-8".to_owned(),
+            systems: words("raft"),
+            bugs: words("reads-without-quorum"),
+            test_options: words("--time-limit 60s --nemesis-interval 1s"),
+            ..PlanOptions::default()
+        };
+        let plan = SweepPlan::of(&options, &CommandLine).unwrap();
+        let sweep =
+            Sweep::open(directory::create(store.path(), &plan).unwrap(), &plan, &CommandLine).unwrap();
+
+        // The signal arrives when the simulation has ended.
+        let (number, test) = sweep.left[0].clone();
+        let spec = sweep.spec(number, &test).unwrap();
+        let preview = one_test::preview(&spec, &AtomicBool::new(false));
+        let ended = one_test::complete(&spec, preview, |_| false, &AtomicBool::new(true), &Silent).unwrap();
+        let line = result_line(&test, spec, ended, Duration::ZERO);
+        assert_eq!((line.verdict.as_str(), line.what.as_str()), ("invalid", "linearizable: stale read"));
+        assert!(line.run.as_ref().unwrap().join("history.jsonl").is_file());
+
+        let (left, anomalies) = (VecDeque::new(), BTreeMap::new());
+        let mut state = Shared { left, done: 0, invalid: 0, anomalies, failure: None };
+        for verdict in ["valid", "unknown", "error", "invalid"] {
+            let line = TestLine { verdict: verdict.to_owned(), ..line.clone() };
+            sweep.finish(&mut state, (number, test.clone()), Ok(line), true);
+        }
+        let kept = results::read(&sweep.directory).unwrap();
+        assert!(kept.len() == 1 && kept[0].verdict == "invalid" && kept[0].run == line.run, "{kept:?}");
+        assert_eq!((state.left.len(), state.invalid), (3, 1), "the others run again");
+    }
+}

@@ -1,0 +1,79 @@
+//! Executes one test of a sweep.
+//!
+//! A simulated test runs in this process and without files first, which takes a fraction of the time. Other tests, and those
+//! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
+
+use super::child::{self, Ended};
+use crate::explore::Listener;
+use crate::run::{Executor, Simulated, Test};
+use crate::spec::TestSpec;
+use checkers::Verdict;
+use cluster::HarnessError;
+use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Runs a test in this process, if it is a simulated one. Its files are not read yet.
+pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> {
+    let test = Test::from(spec.on.is_sim().then(|| spec.clone().with_files_read())?.ok()?);
+    Executor::new(stop).preview(&test).map(|run| (test, run))
+}
+
+/// Returns how a test ends, and runs it in another process unless its [`preview`] suffices. Its store is its own, and is deleted
+/// if the verdict is valid. A simulated run leaves no files if `is_known` accepts its anomaly.
+///
+/// # Errors
+/// If its options are refused, or no process can be started.
+pub fn complete(
+    spec: &TestSpec,
+    preview: Option<(Test, Simulated)>,
+    is_known: impl Fn(&str) -> bool,
+    stop: &AtomicBool,
+    listener: &dyn Listener,
+) -> Result<Ended, HarnessError> {
+    // An earlier attempt may have been killed.
+    let _ = fs::remove_dir_all(&spec.store);
+
+    let is_stopped = stop.load(Ordering::Relaxed);
+    let valid = Ended { verdict: Some(Verdict::Valid), ..Ended::default() };
+    match preview {
+        // No process repeats the test after Ctrl-C, so what it has recorded is kept.
+        Some((test, run)) if is_stopped && run.verdict == Verdict::Invalid => {
+            return keep(&test, &run, listener);
+        }
+        Some((_, run)) if run.has_passed() => return Ok(Ended { reach: run.reach, ..valid }),
+        _ if is_stopped => return Ok(Ended::default()),
+        Some((_, run)) if run.verdict == Verdict::Invalid && run.reason().is_some_and(|it| is_known(&it)) => {
+            return Ok(Ended {
+                verdict: Some(run.verdict),
+                reason: run.reason(),
+                reach: run.reach,
+                ..Ended::default()
+            });
+        }
+        _ => {}
+    }
+
+    let ended = child::execute(spec, stop)?;
+    if ended.verdict != valid.verdict {
+        return Ok(ended);
+    }
+
+    let _ = fs::remove_dir_all(&spec.store);
+    Ok(Ended { assertions: ended.assertions, reach: ended.reach, ..valid })
+}
+
+/// Writes a simulated run into a run directory.
+fn keep(test: &Test, simulated: &Simulated, listener: &dyn Listener) -> Result<Ended, HarnessError> {
+    let mut result = test.prepare()?.adopt(&simulated.history)?;
+    if let Err(error) = result.write() {
+        listener.warning(&error.to_string());
+    }
+
+    Ok(Ended {
+        verdict: Some(result.verdict()),
+        reason: result.reason(),
+        run: Some(result.run_directory.path),
+        reach: simulated.reach.clone(),
+        ..Ended::default()
+    })
+}

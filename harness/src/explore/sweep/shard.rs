@@ -1,0 +1,101 @@
+//! Finds the part of a sweep that this machine runs.
+
+/// Reads `2/5`, `auto` or `auto/5`. Returns the part, counted from 0, and the number of parts. `variable` reads the
+/// environment.
+pub fn parse(text: &str, variable: impl Fn(&str) -> Option<String>) -> Result<(u64, u64), String> {
+    let number = |name: &str| variable(name)?.trim().parse::<u64>().ok();
+    let (part, parts) = text.split_once('/').unwrap_or((text, ""));
+    let parts = parts.parse::<u64>().ok();
+
+    let found = if part == "auto" {
+        // Each system with its first number.
+        let systems = [
+            ("CI_NODE_INDEX", "CI_NODE_TOTAL", 1),
+            ("CIRCLE_NODE_INDEX", "CIRCLE_NODE_TOTAL", 0),
+            ("BUILDKITE_PARALLEL_JOB", "BUILDKITE_PARALLEL_JOB_COUNT", 0),
+            ("JOB_COMPLETION_INDEX", "", 0),
+        ];
+        let mut found = systems.into_iter().filter_map(|(index, total, first)| {
+            Some((number(index)?.checked_sub(first)?, parts.or_else(|| number(total))?))
+        });
+        let found = found.next().map(Ok).or_else(|| slurm_shard(&number, parts)).transpose()?;
+        found.ok_or("no known environment variable gives the part; write it, such as 2/5")?
+    } else {
+        let part = part.parse::<u64>().ok().and_then(|part| part.checked_sub(1));
+        part.zip(parts).ok_or_else(|| format!("{text:?} is not a part such as 2/5, nor auto"))?
+    };
+
+    if found.0 < found.1 {
+        Ok(found)
+    } else {
+        Err(format!("part {} of {} does not exist; parts count from 1, as in 2/5", found.0 + 1, found.1))
+    }
+}
+
+/// Returns the part of a task of a Slurm array, and the number of parts unless that is given; `None` outside of an array. `number`
+/// reads a variable.
+fn slurm_shard(
+    number: &impl Fn(&str) -> Option<u64>,
+    parts: Option<u64>,
+) -> Option<Result<(u64, u64), String>> {
+    let task = |name: &str| number(&format!("SLURM_ARRAY_TASK_{name}"));
+    let (id, first, step) = (task("ID")?, task("MIN").unwrap_or(0), task("STEP").unwrap_or(1).max(1));
+    let count = parts.or_else(|| task("COUNT"))?;
+    let (offset, span) = (id.checked_sub(first)?, task("MAX").map(|last| last.saturating_sub(first)));
+    // Also refused in those tasks that would find a part, since others would never be run.
+    if offset % step != 0 || parts.is_none() && span.is_some_and(|span| span / step >= count) {
+        return Some(Err(
+            "the indices of the Slurm array have gaps; use a range such as --array=0-9 or 0-90:10, or \
+                         write the part, such as 2/5"
+                .to_owned(),
+        ));
+    }
+    Some(Ok((offset / step, count)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_are_read_from_flags_and_variables() {
+        let with = |text: &str, set: &[(&str, &str)]| {
+            parse(text, |name| {
+                set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+            })
+        };
+        assert_eq!(with("2/5", &[]), Ok((1, 5)));
+        assert_eq!(with("auto", &[("CI_NODE_INDEX", "5"), ("CI_NODE_TOTAL", "5")]), Ok((4, 5)));
+        assert_eq!(with("auto", &[("CIRCLE_NODE_INDEX", "0"), ("CIRCLE_NODE_TOTAL", "3")]), Ok((0, 3)));
+        let slurm =
+            [("SLURM_ARRAY_TASK_ID", "12"), ("SLURM_ARRAY_TASK_MIN", "10"), ("SLURM_ARRAY_TASK_COUNT", "4")];
+        assert_eq!(with("auto", &slurm), Ok((2, 4)));
+        assert_eq!(with("auto/6", &[("JOB_COMPLETION_INDEX", "5")]), Ok((5, 6)));
+        for (text, set) in [
+            ("auto", &[][..]),
+            ("0/5", &[]),
+            ("6/5", &[]),
+            ("5", &[]),
+            ("auto", &[("JOB_COMPLETION_INDEX", "5")]),
+        ] {
+            assert!(with(text, set).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn each_task_of_a_slurm_array_gets_its_own_part() {
+        let of = |values: [u64; 5]| {
+            let names = ["ID", "MIN", "MAX", "STEP", "COUNT"].map(|name| format!("SLURM_ARRAY_TASK_{name}"));
+            parse("auto", |name| {
+                names.iter().position(|known| known == name).map(|at| values[at].to_string())
+            })
+        };
+        assert_eq!([0, 4, 8, 12].map(|id| of([id, 0, 12, 4, 4])), [0, 1, 2, 3].map(|part| Ok((part, 4))));
+        // `1-8:3` ends before its maximum.
+        assert_eq!([1, 4, 7].map(|id| of([id, 1, 8, 3, 3])), [0, 1, 2].map(|part| Ok((part, 3))));
+        assert_eq!(of([5, 5, 5, 1, 1]), Ok((0, 1)));
+        for id in [1, 2, 9] {
+            assert!(of([id, 1, 9, 1, 3]).unwrap_err().contains("gaps"));
+        }
+    }
+}
