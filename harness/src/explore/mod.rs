@@ -1,5 +1,6 @@
-//! Runs a test many times: with other seeds, or with fewer operations and faults.
+//! Runs a test many times: as it was recorded, with other seeds, or with fewer operations and faults.
 
+pub mod replay;
 mod seeds;
 pub mod shrink;
 pub mod sweep;

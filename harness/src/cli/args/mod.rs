@@ -6,7 +6,6 @@ pub(crate) mod maelstrom;
 pub(crate) mod mapping;
 mod of_runs;
 pub(crate) mod spec;
-pub(crate) mod stop_time;
 pub(crate) mod target_options;
 pub(crate) mod typed;
 

@@ -1,7 +1,7 @@
 //! The command lines of subcommands that repeat, combine, list and show runs.
 
-use crate::cli::args::stop_time::StopTime;
 use crate::cli::args::{STORE, store};
+use crate::explore::replay::stop_time::StopTime;
 use checkers::Verdict;
 use clap::{Arg, ArgAction, ArgMatches};
 use std::path::PathBuf;

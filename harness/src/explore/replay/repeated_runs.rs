@@ -1,24 +1,42 @@
 //! Runs that are repeated several times, and their results.
 
-use crate::cli::exit::Exit;
-use crate::cli::terminal;
-use crate::run::RunResult;
+use crate::check::analyze::Analysis;
+use crate::explore::{Conclusion, Listener};
+use crate::run::{RunResult, Silent};
 use checkers::Verdict;
 use cluster::HarnessError;
-use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// If so many runs have ended, all with the same error, the others are left out.
 const SAME_ERRORS: usize = 3;
 
+/// Follows repeated runs.
+pub trait RunListener: Listener {
+    /// Receives the end of the run with this number, counted from 1, before its errors.
+    fn ended(&self, _number: u32, _end: RunEnd<'_>) {}
+}
+
+impl RunListener for Silent {}
+
+/// How one of several runs has ended.
+#[derive(Debug, Clone, Copy)]
+pub enum RunEnd<'r> {
+    /// An error has left it without a verdict.
+    Failed,
+    /// It is valid, and its directory is deleted.
+    Deleted(&'r Analysis),
+    /// Its results are in this directory.
+    Kept(&'r Analysis, &'r Path),
+}
+
 /// The results of several runs.
 #[derive(Debug)]
 pub struct RepeatedRuns {
-    /// The exit code of the worst run.
-    pub exit: Exit,
+    /// That of the worst run.
+    pub conclusion: Conclusion,
     /// The verdicts of the runs that have one.
     pub verdicts: Vec<Verdict>,
     /// The errors of the harness.
@@ -30,83 +48,91 @@ pub struct RepeatedRuns {
 }
 
 impl RepeatedRuns {
-    /// Calls `run` with the numbers from 1 to `count`, and prints each result after the `name` of the run. An error ends only
-    /// the run in which it occurs. If `stop` becomes true, the last run counts only if it has an anomaly, and the exit code is
-    /// at best `Exit::Unknown`.
-    pub fn of(
+    /// Calls `run` with the numbers from 1 to `count`. An error ends only the run in which it occurs. If `stop` becomes true, the
+    /// last run counts only if it has an anomaly, and the conclusion is at best unknown.
+    pub(super) fn of(
         count: u32,
         keep_valid: bool,
         stop: &AtomicBool,
-        name: impl Fn(u32) -> String,
+        listener: &dyn RunListener,
         run: impl Fn(u32) -> Result<RunResult, HarnessError>,
     ) -> RepeatedRuns {
         let (verdicts, errors, anomalies) = (Vec::new(), Vec::new(), BTreeMap::new());
-        let mut runs = RepeatedRuns { exit: Exit::Valid, verdicts, errors, anomalies, keep_valid };
+        let mut runs =
+            RepeatedRuns { conclusion: Conclusion::Valid, verdicts, errors, anomalies, keep_valid };
+
         for number in 1..=count {
             let result = run(number);
             if stop.load(Ordering::Relaxed) {
                 // Others are missing.
-                runs.exit = runs.exit.combine(Exit::Unknown);
-                runs.add_interrupted(&name(number), result);
+                runs.conclusion = runs.conclusion.max(Conclusion::Unknown);
+                runs.add_interrupted(number, result, listener);
                 break;
             }
-            runs.add(&name(number), result);
+
+            runs.add(number, result, listener);
             if number < count && runs.all_fail_alike() {
                 let left = count - number;
-                terminal::warn(&format!(
-                    "{left} more runs were left out: they would end with the same error"
-                ));
+                listener
+                    .warning(&format!("{left} more runs were left out: they would end with the same error"));
                 break;
             }
         }
         runs
     }
 
-    /// Adds a result and prints it.
-    fn add(&mut self, name: &str, result: Result<RunResult, HarnessError>) {
+    /// Adds a result and reports it.
+    fn add(&mut self, number: u32, result: Result<RunResult, HarnessError>, listener: &dyn RunListener) {
         let mut result = match result {
             Ok(result) => result,
             Err(error) => {
-                terminal::print(&format!("{name}: no verdict\n"));
-                return self.add_error(error);
+                listener.ended(number, RunEnd::Failed);
+                return self.add_errors([error], listener);
             }
         };
+
         let verdict = result.analysis.verdict;
-        let is_kept = verdict != Verdict::Valid || result.failure.is_some() || self.keep_valid;
-        let path = is_kept.then(|| result.run_directory.path.display().to_string());
-        terminal::data(|| json!({"verdict": verdict, "run": path, "analysis": result.analysis}));
         self.verdicts.push(verdict);
-        self.exit = self.exit.combine(verdict.into());
+        self.conclusion = self.conclusion.max(verdict.into());
+
+        let is_kept = verdict != Verdict::Valid || result.failure.is_some() || self.keep_valid;
         if !is_kept {
-            terminal::print(&format!("{name}: valid\n"));
+            listener.ended(number, RunEnd::Deleted(&result.analysis));
             let _ = fs::remove_dir_all(&result.run_directory.path);
             return;
         }
+
         let written = result.write();
-        let first = result.analysis.reports.iter().flat_map(|report| &report.anomalies).next();
-        let anomaly = first.map(|anomaly| format!(", {}", anomaly.name)).unwrap_or_default();
-        let path = result.run_directory.path;
-        terminal::print(&format!("{name}: {verdict}{anomaly}  {}\n", path.display()));
-        if let Some(first) = first {
-            self.anomalies.entry(first.name.clone()).or_insert((0, path)).0 += 1;
+        listener.ended(number, RunEnd::Kept(&result.analysis, &result.run_directory.path));
+        if let Some(name) = first_anomaly(&result.analysis) {
+            self.anomalies.entry(name.to_owned()).or_insert((0, result.run_directory.path)).0 += 1;
         }
-        result.failure.into_iter().chain(written.err()).for_each(|error| self.add_error(error));
+        self.add_errors(result.failure.into_iter().chain(written.err()), listener);
     }
 
     /// Adds the result of a run that a signal cut short. What it has recorded can show an anomaly, but nothing else. If there is
     /// no result, the signal may be the cause. Other errors count, such as a failed cleanup.
-    fn add_interrupted(&mut self, name: &str, result: Result<RunResult, HarnessError>) {
+    fn add_interrupted(
+        &mut self,
+        number: u32,
+        result: Result<RunResult, HarnessError>,
+        listener: &dyn RunListener,
+    ) {
         let Ok(mut result) = result else { return };
         if result.analysis.verdict == Verdict::Invalid {
-            return self.add(name, Ok(result));
+            return self.add(number, Ok(result), listener);
         }
+
         let written = result.write();
-        result.failure.into_iter().chain(written.err()).for_each(|error| self.add_error(error));
+        self.add_errors(result.failure.into_iter().chain(written.err()), listener);
     }
 
-    fn add_error(&mut self, error: HarnessError) {
-        self.exit = self.exit.combine(terminal::fail(&error, Exit::Harness));
-        self.errors.push(error);
+    fn add_errors(&mut self, errors: impl IntoIterator<Item = HarnessError>, listener: &dyn RunListener) {
+        for error in errors {
+            listener.error(&error);
+            self.conclusion = self.conclusion.max(Conclusion::Error);
+            self.errors.push(error);
+        }
     }
 
     /// Returns whether there is nothing but one error, several times. Then it concerns all runs, as that of a missing program.
@@ -116,11 +142,15 @@ impl RepeatedRuns {
     }
 }
 
+/// Returns the name of the anomaly under which a run is counted.
+pub fn first_anomaly(analysis: &Analysis) -> Option<&str> {
+    analysis.reports.iter().flat_map(|report| &report.anomalies).next().map(|anomaly| anomaly.name.as_str())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::run::Executor;
-    use std::path::Path;
 
     /// The options of a valid run.
     const VALID: &str = "--seed 1 --time-limit 3s";
@@ -136,14 +166,17 @@ mod tests {
     #[test]
     fn an_error_ends_only_its_own_run() {
         let store = tempfile::tempdir().unwrap();
-        let name = |number: u32| format!("branch {number}");
-        let runs = RepeatedRuns::of(4, false, &AtomicBool::new(false), name, |number| match number {
+        let runs = RepeatedRuns::of(4, false, &AtomicBool::new(false), &Silent, |number| match number {
             1 => Err(HarnessError::new("start the virtual machine", "there is no memory left")),
             3 => simulate(STALE, store.path()),
             _ => simulate(VALID, store.path()),
         });
         assert_eq!(runs.verdicts, [Verdict::Valid, Verdict::Invalid, Verdict::Valid]);
-        assert_eq!((runs.exit, runs.errors.len()), (Exit::Invalid, 1), "the error does not hide the anomaly");
+        assert_eq!(
+            (runs.conclusion, runs.errors.len()),
+            (Conclusion::Invalid, 1),
+            "the error does not hide the anomaly"
+        );
         let (count, directory) = &runs.anomalies["stale read"];
         assert!(*count == 1 && directory.join("verdict.json").exists());
         assert_eq!(fs::read_dir(store.path().join("raft-register")).unwrap().count(), 1);
@@ -152,10 +185,10 @@ mod tests {
     #[test]
     fn an_anomaly_in_an_interrupted_run_counts() {
         let store = tempfile::tempdir().unwrap();
-        for (options, verdicts, exit) in [
-            (Some(STALE), &[Verdict::Invalid][..], Exit::Invalid),
-            (Some(VALID), &[], Exit::Unknown),
-            (None, &[], Exit::Unknown),
+        for (options, verdicts, conclusion) in [
+            (Some(STALE), &[Verdict::Invalid][..], Conclusion::Invalid),
+            (Some(VALID), &[], Conclusion::Unknown),
+            (None, &[], Conclusion::Unknown),
         ] {
             let stop = AtomicBool::new(false);
             let run = |_| {
@@ -165,29 +198,29 @@ mod tests {
                     None => Err(HarnessError::new("start node n1", "the program was interrupted")),
                 }
             };
-            let runs = RepeatedRuns::of(9, true, &stop, |number| format!("{number} of 9"), run);
-            assert_eq!((&runs.verdicts[..], runs.exit, runs.errors.len()), (verdicts, exit, 0));
+            let runs = RepeatedRuns::of(9, true, &stop, &Silent, run);
+            assert_eq!((&runs.verdicts[..], runs.conclusion, runs.errors.len()), (verdicts, conclusion, 0));
         }
     }
 
     #[test]
     fn a_failed_cleanup_after_a_signal_is_an_error() {
         let store = tempfile::tempdir().unwrap();
-        let (stop, name) = (AtomicBool::new(true), |number: u32| format!("{number} of 9"));
-        let runs = RepeatedRuns::of(9, true, &stop, name, |_| {
+        let stop = AtomicBool::new(true);
+        let runs = RepeatedRuns::of(9, true, &stop, &Silent, |_| {
             let mut result = simulate(VALID, store.path())?;
             result.failure = Some(HarnessError::new("stop all nodes and clean up", "a mount is busy"));
             Ok(result)
         });
-        assert_eq!((runs.verdicts.len(), runs.exit, runs.errors.len()), (0, Exit::Harness, 1));
+        assert_eq!((runs.verdicts.len(), runs.conclusion, runs.errors.len()), (0, Conclusion::Error, 1));
     }
 
     #[test]
     fn an_error_that_concerns_all_runs_is_not_repeated_for_each() {
         let errors = |why: fn(u32) -> String| {
             let run = |number| Err(HarnessError::new("start node n1", why(number)));
-            let runs = RepeatedRuns::of(5, true, &AtomicBool::new(false), |number| number.to_string(), run);
-            assert_eq!(runs.exit, Exit::Harness);
+            let runs = RepeatedRuns::of(5, true, &AtomicBool::new(false), &Silent, run);
+            assert_eq!(runs.conclusion, Conclusion::Error);
             runs.errors.len()
         };
         assert_eq!(errors(|_| "there is no such program".to_owned()), SAME_ERRORS);

@@ -1,21 +1,26 @@
 //! Finds the time of `--until` in a recorded run.
 
+use super::stop_time::{StopEvent, StopTime};
 use crate::check::fault_results::fault_attempts;
 use crate::check::rules;
-use crate::cli::args::stop_time::{StopEvent, StopTime};
-use crate::cli::terminal;
+use crate::explore::Listener;
 use crate::recorded::run::RecordedRun;
 use crate::store::observations::Observations;
 use cluster::HarnessError;
 use history::{History, NodeId, Phase, Time};
 
 impl StopTime {
-    /// Returns the time at which to stop this run, and prints it if it follows from an event. A run that `branches` can stop
+    /// Returns the time at which to stop this run, and reports it if it follows from an event. A run that `branches` can stop
     /// only in its main phase.
     ///
     /// # Errors
     /// If the run has no such event, did not reach the time, or cannot be read.
-    pub(super) fn in_run(self, run: &RecordedRun, branches: bool) -> Result<Time, HarnessError> {
+    pub(crate) fn in_run(
+        self,
+        run: &RecordedRun,
+        branches: bool,
+        listener: &dyn Listener,
+    ) -> Result<Time, HarnessError> {
         let history = run.history()?;
         let time = match self {
             StopTime::At(time) => Time::ZERO + time,
@@ -30,12 +35,14 @@ impl StopTime {
                     let doing = format!("stop the test before {}:{number}", event.name());
                     return Err(HarnessError::new(doing, format!("there are {} {why}", found.len())));
                 };
+
                 // Whole milliseconds, so that the printed time gives the same run.
                 let stop = Time::from_millis((*time - lead).0 / 1_000_000);
-                terminal::warn(&format!("stopping at {stop}, before {what} at {time}"));
+                listener.warning(&format!("stopping at {stop}, before {what} at {time}"));
                 stop
             }
         };
+
         let too_late = |why: String| Err(HarnessError::new(format!("stop the test at {time}"), why));
         let main_end = [Phase::Heal, Phase::Final].into_iter().find_map(|phase| history.began(phase));
         match (history.entries().last().map(|last| last.time), main_end) {

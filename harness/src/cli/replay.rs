@@ -1,0 +1,162 @@
+//! `tribunal replay`: repeats a recorded run.
+
+use super::args::ReplayArgs;
+use super::consent::User;
+use super::exit::Exit;
+use super::syntax::CommandLine;
+use super::terminal::progress::Progress;
+use super::terminal::{self, Terminal, github, signals};
+use crate::explore::Listener;
+use crate::explore::replay::difference::{HistoryMatch, Original};
+use crate::explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
+use crate::explore::replay::{Replay, summary};
+use crate::recorded::run::RecordedRun;
+use cluster::HarnessError;
+use history::Time;
+use serde_json::json;
+
+/// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is `--trust`.
+pub fn replay(args: &ReplayArgs, trusted: bool) -> Exit {
+    terminal::start_logging();
+    let opened = RecordedRun::open(&args.run, &CommandLine, &User { trusted });
+    let run = match opened.and_then(|run| refuse_without_effect(args, run)) {
+        Ok(run) => run,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+
+    repeat(args, &run)
+        .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
+}
+
+fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<RecordedRun, HarnessError> {
+    if args.inexact && !run.spec.on.is_vm() {
+        return Err(HarnessError::new("use --inexact", "it applies only to runs with --on vm"));
+    }
+    if args.shell && !run.spec.on.is_vm() {
+        return Err(HarnessError::new("use --shell", "it applies only to runs with --on vm"));
+    }
+    if args.branches.is_some() && !run.spec.on.is_deterministic() {
+        return Err(HarnessError::new("use --branches", "it applies only to runs with --on sim or --on vm"));
+    }
+    if args.until.is_some() && !args.shell && args.branches.is_none() {
+        return Err(HarnessError::new("use --until", "it requires --shell or --branches"));
+    }
+    if args.until.is_some() && !run.spec.branch.is_empty() && run.spec.on.is_vm() {
+        let why = "this run is a branch already";
+        return Err(
+            HarnessError::new("use --until", why).advise("Use it for the run from which it branched.")
+        );
+    }
+    if args.times > 1 && run.spec.on.is_deterministic() {
+        let why = format!("a run on {} is the same every time", run.spec.on.name());
+        return Err(HarnessError::new("use --times", why).advise("Use `tribunal test` with other seeds."));
+    }
+    Ok(run)
+}
+
+fn repeat(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
+    let until = args.until.map(|until| until.in_run(run, args.branches.is_some(), &Terminal)).transpose()?;
+    let replay = Replay::of(run, args.store.clone(), !args.inexact)?;
+
+    match (until, args.branches, args.times) {
+        (Some(at), Some(count), _) => branches(&replay, at, count),
+        (Some(at), None, _) => look_inside(&replay, at),
+        (None, _, 1) => once(&replay, run),
+        (None, _, count) => several(&replay, count),
+    }
+}
+
+/// Repeats a run, and prints its result and whether it is the recorded one.
+fn once(replay: &Replay<'_>, run: &RecordedRun) -> Result<Exit, HarnessError> {
+    let original = Original::of(run);
+    let result = super::test::run(replay.prepare()?, None, false)?;
+    let difference = original.compare(&result);
+    let exit = super::test::publish(result, false);
+
+    match difference.history {
+        Some(HistoryMatch::Same) => terminal::print("replay:     the history is the same, event for event\n"),
+        Some(HistoryMatch::Different { reason, first_event }) => {
+            terminal::warn(&format!("the history differs from the recorded one{reason}"));
+            first_event.iter().for_each(|lines| terminal::continue_warning(lines));
+        }
+        None => {}
+    }
+    if let Some(changes) = difference.environment {
+        terminal::warn(&format!(
+            "the nodes inherit other environment variables than in the recorded run; {changes}"
+        ));
+    }
+
+    Ok(exit)
+}
+
+/// Repeats a run on real processes, and prints how often it failed again.
+fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
+    let lines = RunLines(|number| format!("{number} of {count}"));
+    let runs = replay.several(count, &*signals::stop_flag()?, &lines);
+    let exit = Exit::of(runs.conclusion);
+
+    let Some(share) = summary::share_of_anomalies(&runs.verdicts) else {
+        terminal::print(&format!("no anomaly in {} runs, all of them undecided\n", runs.verdicts.len()));
+        return Ok(exit.combine(Exit::Unknown));
+    };
+    terminal::print(&format!("{share}\n"));
+    Ok(exit)
+}
+
+/// Continues a run from the time `at` with `count` other seeds, and prints the verdict of each.
+fn branches(replay: &Replay<'_>, at: Time, count: u32) -> Result<Exit, HarnessError> {
+    let lines = RunLines(|number| format!("branch {number}"));
+    let branches = replay.branches(at, count, &*signals::stop_flag()?, &lines);
+
+    terminal::print(&summary::of_branches(&branches));
+    Ok(Exit::of(branches.conclusion))
+}
+
+/// Repeats a run up to the time `until`, and opens a shell in its virtual machine.
+fn look_inside(replay: &Replay<'_>, until: Time) -> Result<Exit, HarnessError> {
+    let mut progress = Progress::new(replay.time_limit(), true);
+    replay.open_shell(until, &mut progress, &*signals::stop_flag_at_terminal()?, |same_events| {
+        terminal::warn(&match same_events {
+            Some(events) => {
+                format!("stopped at {until}; the {events} events until then are the recorded ones")
+            }
+            None => format!("stopped at {until}; the history differs from the recorded one"),
+        });
+        terminal::continue_warning("  All processes are stopped (state T). `exit` ends the machine.");
+    })?;
+    Ok(Exit::Valid)
+}
+
+/// Prints a line for each of several runs. It begins with the name that the function gives to the run's number.
+struct RunLines<F: Fn(u32) -> String>(F);
+
+impl<F: Fn(u32) -> String + Sync> Listener for RunLines<F> {
+    fn warning(&self, text: &str) {
+        Terminal.warning(text);
+    }
+
+    fn error(&self, error: &HarnessError) {
+        Terminal.error(error);
+    }
+}
+
+impl<F: Fn(u32) -> String + Sync> RunListener for RunLines<F> {
+    fn ended(&self, number: u32, end: RunEnd<'_>) {
+        let name = (self.0)(number);
+        let (analysis, path) = match end {
+            RunEnd::Failed => return terminal::print(&format!("{name}: no verdict\n")),
+            RunEnd::Deleted(analysis) => (analysis, None),
+            RunEnd::Kept(analysis, path) => (analysis, Some(path.display().to_string())),
+        };
+
+        let verdict = analysis.verdict;
+        terminal::data(|| json!({"verdict": verdict, "run": path, "analysis": analysis}));
+
+        let anomaly = first_anomaly(analysis).map(|name| format!(", {name}")).unwrap_or_default();
+        terminal::print(&match path {
+            Some(path) => format!("{name}: {verdict}{anomaly}  {path}\n"),
+            None => format!("{name}: {verdict}\n"),
+        });
+    }
+}

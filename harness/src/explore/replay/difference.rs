@@ -1,0 +1,85 @@
+//! Compares a repeated run with the recorded one.
+
+use crate::check::analyze;
+use crate::recorded::run::RecordedRun;
+use crate::run::RunResult;
+use crate::spec::Target;
+use history::History;
+use std::path::PathBuf;
+
+/// What a repetition is compared with. It is noted beforehand, because the new run takes over the link `latest`.
+pub struct Original<'r> {
+    run: &'r RecordedRun,
+    history: Option<PathBuf>,
+    environment_changes: Option<String>,
+}
+
+/// How a repeated run differs from the recorded one.
+pub struct Difference {
+    /// `None` if the target does not repeat runs exactly, or the recorded history has no digest.
+    pub history: Option<HistoryMatch>,
+    /// The environment variables of the nodes that have changed, unless the history is the same anyway.
+    pub environment: Option<String>,
+}
+
+/// Whether a history was repeated exactly.
+#[derive(PartialEq, Eq)]
+pub enum HistoryMatch {
+    Same,
+    Different {
+        /// What may have caused it, as the end of a sentence with its punctuation.
+        reason: String,
+        /// The first event that differs, as two lines.
+        first_event: Option<String>,
+    },
+}
+
+impl<'r> Original<'r> {
+    pub fn of(run: &'r RecordedRun) -> Original<'r> {
+        Original {
+            run,
+            history: run.run_directory.history_path().canonicalize().ok(),
+            environment_changes: maelstrom::environment_changes(&run.run_directory.path),
+        }
+    }
+
+    /// Returns how this repetition differs.
+    pub fn compare(self, repeated: &RunResult) -> Difference {
+        let expected = self.run.digest.as_ref().filter(|_| self.run.spec.on.is_deterministic());
+        let history = expected.map(|digest| {
+            if *digest == repeated.analysis.digest {
+                return HistoryMatch::Same;
+            }
+            let recorded = self.history.and_then(|path| analyze::read(&path).ok());
+            let first_event = recorded.and_then(|recorded| first_difference(&recorded.0, &repeated.history));
+            HistoryMatch::Different { reason: reason(self.run), first_event }
+        });
+
+        let environment = self.environment_changes.filter(|_| history != Some(HistoryMatch::Same));
+        Difference { history, environment }
+    }
+}
+
+/// Describes the first event in which two histories differ.
+fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
+    let index = (0..recorded.len().max(repeated.len()))
+        .find(|index| recorded.entries().get(*index) != repeated.entries().get(*index))?;
+    let [before, now] = [recorded, repeated].map(|history| {
+        let event = history.entries().get(index).map(|entry| format!("{} ns, {}", entry.time.0, entry.event));
+        event.map_or_else(|| "nothing".to_owned(), |event| event.chars().take(200).collect())
+    });
+    Some(format!("  event {index} was: {before}\n  now it is: {now}"))
+}
+
+/// Returns why a repeated run may differ, as far as it is known.
+fn reason(run: &RecordedRun) -> String {
+    let (recorded, own) = (&run.test.version, env!("CARGO_PKG_VERSION"));
+    match run.spec.on {
+        Target::Vm(_) => "; this is expected with --inexact, and if a run was interrupted".to_owned(),
+        _ if run.test.workload.starts_with(workloads::maelstrom::PREFIX) => {
+            "; this is expected if the program, its runtime or its environment has changed, or a run was interrupted or warned of it".to_owned()
+        }
+        _ if recorded == own => "; if neither run was interrupted, please report this bug".to_owned(),
+        _ => format!(": version {recorded} recorded it, this is {own}"),
+    }
+}

@@ -1,0 +1,112 @@
+//! Repeats a recorded run: once, several times, or up to a time from which it continues differently.
+
+pub mod difference;
+pub mod repeated_runs;
+pub mod stop_time;
+pub mod summary;
+mod until;
+
+use crate::recorded::run::RecordedRun;
+use crate::run::{Executor, PreparedTest, Reporter, Silent, Test, extension};
+use crate::spec::faults::PLAN_FILE;
+use crate::spec::{Branch, Faults, Operations, TestSpec};
+use cluster::HarnessError;
+use history::Time;
+use repeated_runs::{RepeatedRuns, RunListener};
+use std::fs;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+/// The test that repeats a recorded run.
+pub struct Replay<'r> {
+    run: &'r RecordedRun,
+    spec: TestSpec,
+    /// Whether a virtual machine must be the recorded one.
+    is_exact: bool,
+}
+
+impl<'r> Replay<'r> {
+    /// Creates the test that repeats `run`, with its directories in `store`.
+    ///
+    /// # Errors
+    /// If a file of the run cannot be read, or its target is not available.
+    pub fn of(run: &'r RecordedRun, store: PathBuf, is_exact: bool) -> Result<Replay<'r>, HarnessError> {
+        Ok(Replay { run, spec: repeated(run, store)?, is_exact })
+    }
+
+    /// Prepares one repetition.
+    ///
+    /// # Errors
+    /// If the test is invalid on this machine.
+    pub fn prepare(&self) -> Result<PreparedTest, HarnessError> {
+        Ok(Test::from(self.spec.clone()).prepare()?.repeating(&self.run.test, self.is_exact))
+    }
+
+    /// Returns the duration of the main phase.
+    pub fn time_limit(&self) -> Duration {
+        self.spec.time_limit
+    }
+
+    /// Repeats the run `count` times, to see how often it fails again on real processes. All run directories are kept.
+    pub fn several(&self, count: u32, stop: &AtomicBool, listener: &dyn RunListener) -> RepeatedRuns {
+        RepeatedRuns::of(count, true, stop, listener, |_| self.prepare()?.run(&mut Silent, stop))
+    }
+
+    /// Continues the run from the time `at` with `count` other seeds. Keeps the run directories of those that are not valid.
+    pub fn branches(
+        &self,
+        at: Time,
+        count: u32,
+        stop: &AtomicBool,
+        listener: &dyn RunListener,
+    ) -> RepeatedRuns {
+        let at = at.since(Time::ZERO);
+        let executor = Executor { recorded: Some((&self.run.test, self.is_exact)), ..Executor::new(stop) };
+
+        RepeatedRuns::of(count, false, stop, listener, |number| {
+            let branch = [&self.run.spec.branch[..], &[Branch { at, seed: u64::from(number) }]].concat();
+            executor.execute(TestSpec { branch, ..self.spec.clone() })
+        })
+    }
+
+    /// Repeats the run up to the time `until`, and opens a shell in its machine. Before that, `stopped` gets the number of events
+    /// until then if they are the recorded ones.
+    ///
+    /// # Errors
+    /// If the run fails before that time.
+    pub fn open_shell(
+        &self,
+        until: Time,
+        reporter: &mut dyn Reporter,
+        stop: &AtomicBool,
+        stopped: impl Fn(Option<usize>),
+    ) -> Result<(), HarnessError> {
+        let recorded = fs::read(self.run.run_directory.history_path()).unwrap_or_default();
+        self.prepare()?.open_shell(until, reporter, stop, |history| {
+            let events = history.iter().filter(|byte| **byte == b'\n').count();
+            stopped(recorded.starts_with(history).then_some(events));
+        })
+    }
+}
+
+/// Returns the test that repeats a run.
+fn repeated(run: &RecordedRun, store: PathBuf) -> Result<TestSpec, HarnessError> {
+    let spec = run.spec.clone().with_files_read()?;
+    let spec = TestSpec { on: spec.on.clone().resolve()?.0, store, ..spec };
+
+    // Where runs are exact, the seed repeats everything. On real clusters the generator would react to their timing.
+    if spec.on.is_deterministic() || spec.operations.is_some() {
+        return Ok(spec);
+    }
+
+    let (history, plan) = (run.history()?, run.run_directory.path.join(PLAN_FILE));
+    // Elections take another time than before, so single reads could fail at the end.
+    let operations =
+        Operations { finale: Vec::new(), own_final: true, ..Operations::of(&history, run.test.concurrency) };
+    let faults = if plan.exists() { Faults::read_plan(&plan)? } else { Faults::Default };
+
+    // The main phase ends with the last call. On a slower machine that is later.
+    let time_limit = extension::recorded_time_limit(spec.time_limit, &history) + Duration::from_secs(10);
+    Ok(TestSpec { time_limit, ..spec.following(operations, faults) })
+}
