@@ -1,8 +1,9 @@
 //! Lends the parser of the command line to the library.
 
-use super::args::{TestArgs, typed};
+use super::args::{TestArgs, target_options, typed};
 use crate::spec::TestSpec;
 use crate::spec::syntax::Syntax;
+use cluster::HarnessError;
 
 /// The syntax of `tribunal test`.
 pub struct CommandLine;
@@ -18,5 +19,12 @@ impl Syntax for CommandLine {
 
     fn outline(&self, words: &[String]) -> Result<TestSpec, String> {
         TestArgs::outline_of(words)
+    }
+
+    fn resolve(&self, words: &[String]) -> Result<TestSpec, HarnessError> {
+        let (args, more) =
+            TestArgs::parse(words).map_err(|why| HarnessError::new("use the options of the test", why))?;
+        let (on, _) = target_options::resolve_for(args.on, &args.system)?;
+        Ok(more.added_to(TestArgs { on, ..args }.spec()?))
     }
 }

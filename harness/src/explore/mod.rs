@@ -1,5 +1,6 @@
-//! Runs a test many times: as it was recorded, with other seeds, or with fewer operations and faults.
+//! Runs a test many times: as it was recorded, with other seeds or systems, or with fewer operations and faults.
 
+pub mod compare;
 pub mod replay;
 mod seeds;
 pub mod shrink;

@@ -19,4 +19,10 @@ pub trait Syntax {
     /// # Errors
     /// If an option is refused.
     fn outline(&self, words: &[String]) -> Result<TestSpec, String>;
+
+    /// Returns the test with its target chosen and its files read. Choosing network namespaces needs a process with a single thread.
+    ///
+    /// # Errors
+    /// If an option is refused, the target is not available, or a file cannot be read.
+    fn resolve(&self, words: &[String]) -> Result<TestSpec, HarnessError>;
 }

@@ -1,8 +1,7 @@
 //! The options of comparisons, as `compare.json` has them, and their defaults.
 
-use crate::cli::args::{STORE, Target, TestArgs};
-use crate::spec::command;
-use crate::spec::passwords;
+use crate::spec::syntax::Syntax;
+use crate::spec::{STORE, Target, TestSpec, command, passwords, programs};
 use std::path::PathBuf;
 
 /// The options that choose faults.
@@ -22,44 +21,49 @@ pub fn choose_faults(options: &[String]) -> bool {
 
 /// Returns the target of a comparison of these systems whose options name none.
 pub fn default_target(systems: &[String]) -> Target {
-    let simulated = systems.iter().all(|name| crate::spec::programs::is_simulated(name));
-    if simulated { Target::Sim } else { Target::Auto }
+    let simulated = systems.iter().all(|name| programs::is_simulated(name));
+    if simulated { Target::sim() } else { Target::Auto }
 }
 
 /// Returns the options of a comparison of these systems in one spelling, so that options with the same meaning are equal:
 /// ordered, without defaults and passwords, and with the faults and the target that earlier versions did not record. The
 /// workload and the consistency model are left out, because each system can have its own. `None` if this version does not
 /// support an option.
-pub fn in_one_spelling(options: &[String], systems: &[String]) -> Option<Vec<String>> {
-    let (mut args, more) =
-        TestArgs::parse(["test", "raft"].map(str::to_owned).into_iter().chain(passwords::replace(options)))
-            .ok()?;
+pub fn in_one_spelling(options: &[String], systems: &[String], syntax: &dyn Syntax) -> Option<Vec<String>> {
+    let mut words = vec!["test", "raft"];
     if !has_option(options, "--on") {
-        args.on = default_target(systems);
+        words.extend(["--on", default_target(systems).name()]);
     }
     if !choose_faults(options) {
-        args.nemesis = Some(UNRECORDED_FAULTS.to_owned());
+        words.extend(["--nemesis", UNRECORDED_FAULTS]);
     }
-    let args = TestArgs {
+    let words: Vec<String> =
+        words.into_iter().map(str::to_owned).chain(passwords::replace(options)).collect();
+
+    let spec = syntax.parse(&words).ok()?;
+    let spec = TestSpec {
         workload: None,
         expect: None,
         // The first seed of a comparison is 1 by default.
-        seed: args.seed.filter(|seed| *seed != 1),
+        seed: spec.seed.filter(|seed| *seed != 1),
         store: PathBuf::from(STORE),
-        ..args
+        ..spec
     };
+
     // Without `test` and the system.
-    Some(passwords::hide(&command::words(&more.added_to(args.outline()))[2..]))
+    Some(passwords::hide(&command::words(&spec)[2..]))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::syntax::CommandLine;
 
     #[test]
     fn options_with_the_same_meaning_are_equal() {
         let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let spelled = |options: &str, systems: &str| in_one_spelling(&words(options), &words(systems));
+        let spelled =
+            |options: &str, systems: &str| in_one_spelling(&words(options), &words(systems), &CommandLine);
         let recorded = "--on sim --workload register --nemesis partition,kill,pause,packets";
         for (one, other, systems) in [
             ("", recorded, "raft zab"),

@@ -1,0 +1,85 @@
+//! `tribunal compare`: tests several systems in the same way, and prints their measurements side by side.
+
+use super::args::CompareArgs;
+use super::exit::Exit;
+use super::syntax::CommandLine;
+use super::terminal::{self, Terminal, signals};
+use crate::explore::compare::plan::{CompareOptions, ComparePlan};
+use crate::explore::compare::{Comparison, baseline, table};
+use cluster::HarnessError;
+use serde_json::json;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+fn options(args: &CompareArgs) -> CompareOptions {
+    CompareOptions {
+        systems: args.systems.clone(),
+        runs: args.runs,
+        test_options: args.options.clone(),
+        store: args.store.clone(),
+    }
+}
+
+/// Tests each system several times, and prints and stores the measurements. Returns `Exit::Invalid` if a value is worse than in
+/// the earlier comparison that `--baseline` names, but not because of a verdict.
+pub fn compare(args: &CompareArgs) -> Exit {
+    terminal::start_logging();
+    let (plan, baseline) = match prepare(args) {
+        Ok(prepared) => prepared,
+        Err(error) => return terminal::fail(&error, Exit::Usage),
+    };
+    if !plan.notes.is_empty() {
+        terminal::print(&format!("{}\n", plan.notes));
+    }
+
+    let stop = match signals::stop_flag() {
+        Ok(stop) => stop,
+        Err(error) => return terminal::fail(&error, Exit::Harness),
+    };
+    let (comparison, conclusion) = Comparison::run(plan, &stop, &Terminal);
+    let exit = Exit::of(conclusion);
+
+    if !comparison.systems.is_empty() {
+        terminal::print(&table::text(&comparison));
+    }
+    if stop.load(Ordering::Relaxed) {
+        terminal::warn("interrupted: the comparison is incomplete, so it is not stored");
+        return exit.combine(Exit::Unknown);
+    }
+    if comparison.systems.is_empty() {
+        return exit;
+    }
+    exit.combine(publish(&comparison, baseline.as_ref(), &args.store))
+}
+
+/// Returns the runs and the baseline, and warns if they do not fit together.
+fn prepare(args: &CompareArgs) -> Result<(ComparePlan, Option<Comparison>), HarnessError> {
+    let baseline = args.baseline.as_deref().map(|path| baseline::read(path, &args.store)).transpose()?;
+    let plan = ComparePlan::of(&options(args), &CommandLine)?;
+
+    if let Some(baseline) = &baseline {
+        baseline::differences(baseline, &plan, &CommandLine)?
+            .iter()
+            .for_each(|warning| terminal::warn(warning));
+    }
+    Ok((plan, baseline))
+}
+
+/// Prints what is worse than in the baseline, and stores a complete comparison.
+fn publish(comparison: &Comparison, baseline: Option<&Comparison>, store: &Path) -> Exit {
+    let regressions =
+        baseline.map(|baseline| baseline::regressions(baseline, comparison)).unwrap_or_default();
+    regressions.iter().for_each(|line| terminal::print(&format!("worse than the baseline: {line}\n")));
+    terminal::data(
+        || json!({"options": comparison.options, "systems": comparison.systems, "worse": regressions}),
+    );
+    let exit = if regressions.is_empty() { Exit::Valid } else { Exit::Invalid };
+
+    match comparison.write(store) {
+        Ok((page, data)) => {
+            terminal::print(&format!("\nstored in {} and {}\n", page.display(), data.display()));
+            exit
+        }
+        Err(error) => exit.combine(terminal::fail(&error, Exit::Harness)),
+    }
+}

@@ -1,0 +1,169 @@
+//! An earlier comparison, by which a new one is measured.
+
+use super::measure::quantile;
+use super::plan::ComparePlan;
+use super::recorded_options::in_one_spelling;
+use super::{Comparison, DATA, table};
+use crate::spec::command::quote_for_shell;
+use crate::spec::syntax::Syntax;
+use cluster::HarnessError;
+use std::fs;
+use std::path::Path;
+
+/// The share by which a value may be worse than the baseline before it counts.
+const TOLERANCE: f64 = 0.05;
+
+/// Reads the baseline of a comparison that will be stored in `store`.
+///
+/// # Errors
+/// If it cannot be read, or the result would replace it: a value that became worse would then be reported only once.
+pub fn read(path: &Path, store: &Path) -> Result<Comparison, HarnessError> {
+    let result = fs::canonicalize(store.join(DATA));
+    let is_result = fs::canonicalize(path).is_ok_and(|path| result.is_ok_and(|result| result == path));
+    if is_result {
+        let why = "the result of this comparison would replace it";
+        let error = HarnessError::new(format!("use the baseline {}", path.display()), why);
+        return Err(
+            error.advise("Copy the file, or choose another directory for the result with --store DIR.")
+        );
+    }
+
+    let failed =
+        |error: std::io::Error| HarnessError::new(format!("read the baseline {}", path.display()), error);
+    let bytes = fs::read(path).map_err(failed)?;
+    serde_json::from_slice(&bytes).map_err(|error| failed(error.into()))
+}
+
+/// Returns what the baseline lacks or measured differently from this plan, as warnings.
+///
+/// # Errors
+/// If it has none of the systems, so that nothing could be worse.
+pub fn differences(
+    baseline: &Comparison,
+    plan: &ComparePlan,
+    syntax: &dyn Syntax,
+) -> Result<Vec<String>, HarnessError> {
+    let ComparePlan { levels, options, .. } = plan;
+    let systems: Vec<String> = levels.iter().map(|(system, _)| system.clone()).collect();
+    let measured: Vec<String> = baseline.systems.iter().map(|before| before.system.clone()).collect();
+    let missing: Vec<&str> =
+        systems.iter().filter(|system| !measured.contains(system)).map(String::as_str).collect();
+    if missing.len() == systems.len() {
+        let why = format!("it has values of {}, but not of {}", measured.join(", "), missing.join(", "));
+        return Err(HarnessError::new("compare with the baseline", why));
+    }
+
+    let mut warnings = Vec::new();
+    if !missing.is_empty() {
+        warnings.push(format!("the baseline has no values of {}", missing.join(", ")));
+    }
+    for (system, level) in levels {
+        let before = baseline.systems.iter().find(|before| before.system == *system);
+        if let Some(before) = before.filter(|before| before.level != *level) {
+            let before = &before.level;
+            warnings.push(format!("the baseline has values of {system} for {before}, not for {level}"));
+        }
+    }
+
+    match (in_one_spelling(&baseline.options, &measured, syntax), in_one_spelling(options, &systems, syntax)) {
+        (Some(before), Some(now)) if before == now => {}
+        (Some(before), Some(now)) => warnings.push(format!(
+            "the baseline was measured with other options: {} instead of {}",
+            quote_for_shell(&before),
+            quote_for_shell(&now)
+        )),
+        _ => warnings.push(format!(
+            "the options of the baseline cannot be compared, because this version does not support all of them: {}",
+            quote_for_shell(&baseline.options)
+        )),
+    }
+    Ok(warnings)
+}
+
+/// Returns the metrics that are worse in every run than in any run of the baseline, by more than [`TOLERANCE`].
+pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
+    let mut found = Vec::new();
+    for system in &now.systems {
+        let Some(before) = baseline.systems.iter().find(|before| before.system == system.system) else {
+            continue;
+        };
+        for (metric, values) in &system.values {
+            let Some(old) = before.values.get(metric).filter(|old| !old.is_empty()) else { continue };
+
+            // With this sign, larger is always worse.
+            let sign = if metric.is_better_larger() { -1.0 } else { 1.0 };
+            let worst_before = old.iter().map(|value| sign * value).fold(f64::MIN, f64::max);
+            let best_now = values.iter().map(|value| sign * value).fold(f64::MAX, f64::min);
+            if best_now - worst_before > TOLERANCE * worst_before.abs() {
+                let half = |values: &[f64]| quantile(values.to_vec(), 0.5).unwrap_or_default();
+                found.push(format!(
+                    "{}: {}: {} instead of {}",
+                    system.system,
+                    metric.name(),
+                    table::number(half(values)),
+                    table::number(half(old))
+                ));
+            }
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::syntax::CommandLine;
+    use crate::explore::compare::SystemMeasurement;
+    use crate::explore::compare::measure::Metric;
+    use std::collections::BTreeMap;
+
+    fn comparison(ok: &[f64], outage: &[f64]) -> Comparison {
+        let values =
+            BTreeMap::from([(Metric::OkPerSecond, ok.to_vec()), (Metric::OutageMs, outage.to_vec())]);
+        let system = SystemMeasurement {
+            system: "raft".to_owned(),
+            level: String::new(),
+            verdict: "valid".to_owned(),
+            faults: BTreeMap::new(),
+            reasons: BTreeMap::new(),
+            values,
+        };
+        Comparison { options: Vec::new(), systems: vec![system] }
+    }
+
+    #[test]
+    fn only_differences_beyond_the_noise_are_regressions() {
+        let before = comparison(&[100.0, 110.0], &[500.0, 700.0]);
+        assert_eq!(regressions(&before, &comparison(&[99.0, 104.0], &[650.0, 900.0])), Vec::<String>::new());
+        let worse = regressions(&before, &comparison(&[70.0, 80.0], &[900.0, 1000.0]));
+        assert_eq!(worse.len(), 2, "{worse:?}");
+        assert_eq!(worse[0], "raft: successful operations per second: 70.0 instead of 100");
+        assert_eq!(regressions(&before, &comparison(&[200.0, 210.0], &[5.0, 7.0])), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_baseline_of_other_tests_is_no_silent_success() {
+        let before = comparison(&[100.0], &[500.0]);
+        let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        let plan = |systems: &str, level: &str, options: &str| {
+            let levels: Vec<_> =
+                words(systems).into_iter().map(|system| (system, level.to_owned())).collect();
+            ComparePlan { options: words(options), tests: Vec::new(), levels, notes: String::new() }
+        };
+        let differences =
+            |systems, level, options| differences(&before, &plan(systems, level, options), &CommandLine);
+        assert_eq!(differences("raft", "", ""), Ok(Vec::new()));
+        // Earlier versions recorded no defaults.
+        let recorded = "--on sim --workload register --nemesis partition,kill,pause,packets";
+        assert_eq!(differences("raft", "", recorded), Ok(Vec::new()));
+        assert_eq!(differences("raft etcd", "", "--rate 5").unwrap().len(), 2);
+        let other = differences("raft", "atomic: linearizable", "--nemesis kill").unwrap();
+        assert!(other[0].ends_with("not for atomic: linearizable"), "{other:?}");
+        assert!(other[1].ends_with("packets instead of --on sim --nemesis kill"), "{other:?}");
+        let later = Comparison { options: words("--unheard-of"), ..before.clone() };
+        let unknown = super::differences(&later, &plan("raft", "", ""), &CommandLine).unwrap();
+        assert!(unknown[0].ends_with("does not support all of them: --unheard-of"), "{unknown:?}");
+        let refused = differences("./raft.toml", "", "").unwrap_err().to_string();
+        assert!(refused.contains("it has values of raft, but not of ./raft.toml"), "{refused}");
+    }
+}
