@@ -36,6 +36,7 @@
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]
 
 mod backends;
+mod bench;
 mod check;
 #[cfg(feature = "cli")]
 mod cli;

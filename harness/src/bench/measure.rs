@@ -295,7 +295,7 @@ fn processor() -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::bench::{rows, write};
+    use crate::bench::{rows, write};
     use checkers::Linearizable;
 
     /// Measures the row with `word` in its name, as if `verdict` were the expected one.

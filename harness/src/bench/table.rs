@@ -1,8 +1,9 @@
-//! Prints measurements as a table or as JSON.
+//! Formats measurements as a table or as JSON.
 
 use super::machine::Machine;
 use super::measure::CheckerMeasurement;
 use super::rows::Benchmark;
+use checkers::Verdict;
 use serde_json::json;
 use std::fmt::Write;
 
@@ -29,8 +30,17 @@ const MIN_COMPARED_SECONDS: f64 = 0.05;
 
 impl Line<'_> {
     /// Returns the verdicts that differ from the expected ones, each with the name of its history.
-    pub fn wrong(&self) -> &[String] {
+    fn wrong(&self) -> &[String] {
         &self.measured.wrong
+    }
+
+    /// Returns the verdict on the checker: invalid if one of its verdicts was wrong, and unknown if it reached none.
+    pub fn verdict(&self) -> Verdict {
+        match (self.wrong(), self.measured.undecided) {
+            ([], 0) => Verdict::Valid,
+            ([], _) => Verdict::Unknown,
+            _ => Verdict::Invalid,
+        }
     }
 
     /// Returns the time of the other tool divided by ours.
@@ -188,8 +198,8 @@ fn seconds(seconds: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::bench::measure::Total;
-    use crate::cli::bench::rows;
+    use crate::bench::measure::Total;
+    use crate::bench::rows;
 
     #[test]
     fn missed_goals_are_named_like_their_columns() {

@@ -1,22 +1,19 @@
-//! `tribunal bench clients`: measures how many operations a second clients, workers and the recording can execute.
+//! Measures how many operations a second clients, workers and the recording can execute.
 //!
 //! Each row is a complete run of `tribunal test` with one node that answers at once (`stub.rs`), so that hardly any of
 //! the time is the system's. The clients have real connections to it, and the history is checked as in every run.
 
-mod stub;
+pub mod stub;
 
-use super::{BenchResult, Scratch, measure_each, usage};
+use super::Selection;
+use super::scratch::Scratch;
 use crate::check::statistics::main_phase;
-use crate::cli::args::BenchArgs;
-use crate::cli::exit::Exit;
-use crate::cli::terminal;
 use cluster::HarnessError;
 use history::{History, Op, jsonl};
 use serde::Serialize;
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::process::{Command, Stdio};
-pub use stub::serve;
 
 /// The number of runs for each row. The fastest counts, because other programs can only slow a run down.
 const RUNS: u32 = 3;
@@ -44,8 +41,8 @@ register = "linearizable"
 const PYTHON_CLIENT: &str = include_str!("client.py");
 
 /// One kind of client.
-struct ClientKind {
-    name: &'static str,
+pub struct ClientKind {
+    pub name: &'static str,
     /// The section `[client]` of the definition.
     client: &'static str,
     /// The number of concurrent clients.
@@ -66,44 +63,40 @@ const ROWS: [ClientKind; 2] = [
 
 /// What clients achieved in the second half of the main phase, when all of them had started.
 #[derive(Debug, Serialize)]
-struct ClientMeasurement {
+pub struct ClientMeasurement {
     operations_per_second: f64,
     /// The median and 99th percentile latency, in milliseconds.
     latency_ms: [f64; 2],
 }
 
-/// Measures how many operations per second each kind of client executes, and prints the table. Returns `Exit::Valid`
-/// even if a goal is missed.
-pub fn bench(args: &BenchArgs) -> BenchResult {
-    let wanted =
-        |row: &&ClientKind| args.filter.as_ref().is_none_or(|filter| row.name.contains(filter.as_str()));
-    let rows: Vec<&ClientKind> = ROWS.iter().filter(wanted).collect();
-    if rows.is_empty() {
-        return Err(usage(format!("no client has {:?} in its name", args.filter.as_deref().unwrap_or(""))));
-    }
-    if !args.json {
-        terminal::print(HEAD);
-    }
-    let scratch = Scratch::new().map_err(|error| (error, Exit::Harness))?;
-    let runs = if args.quick { 1 } else { RUNS };
-    Ok(measure_each(
-        &rows,
-        |row| row.name,
-        |row| {
-            let mut fastest = measure(row, &scratch)?;
-            for _ in 1..runs {
-                let other = measure(row, &scratch)?;
-                if other.operations_per_second > fastest.operations_per_second {
-                    fastest = other;
-                }
-            }
-            let line = if args.json { row.json(&fastest) } else { row.line(&fastest) };
-            Ok((Exit::Valid, format!("{line}\n")))
-        },
-    ))
+/// Returns the selected kinds of clients.
+pub fn selected(selection: &Selection) -> Vec<&'static ClientKind> {
+    ROWS.iter().filter(|row| selection.includes(row.name)).collect()
 }
 
-const HEAD: &str = "\
+/// Measures a kind of client as often as the selection requests, and returns the fastest run.
+///
+/// # Errors
+/// If a run fails or is not valid.
+pub fn fastest(
+    row: &ClientKind,
+    selection: &Selection,
+    scratch: &Scratch,
+) -> Result<ClientMeasurement, HarnessError> {
+    let runs = if selection.quick { 1 } else { RUNS };
+
+    let mut fastest = measure(row, scratch)?;
+    for _ in 1..runs {
+        let other = measure(row, scratch)?;
+        if other.operations_per_second > fastest.operations_per_second {
+            fastest = other;
+        }
+    }
+    Ok(fastest)
+}
+
+/// The text before the first row of the table.
+pub const HEAD: &str = "\
 One node that answers at once, on this machine; clients at full speed; workload register; the history is recorded. The
 second half of the fastest of three runs.
 
@@ -131,7 +124,8 @@ impl ClientMeasurement {
 }
 
 impl ClientKind {
-    fn line(&self, measured: &ClientMeasurement) -> String {
+    /// Returns the row of the table.
+    pub fn line(&self, measured: &ClientMeasurement) -> String {
         let ClientMeasurement { operations_per_second: rate, latency_ms: [median, most] } = measured;
         let reached = if *rate < self.goal { "MISSED" } else { "met" };
         format!(
@@ -140,7 +134,8 @@ impl ClientKind {
         )
     }
 
-    fn json(&self, measured: &ClientMeasurement) -> String {
+    /// Returns the row as one line of JSON.
+    pub fn json(&self, measured: &ClientMeasurement) -> String {
         let row = serde_json::json!({
             "clients": self.name, "concurrency": self.clients, "measured": measured, "goal": self.goal,
         });
@@ -155,6 +150,7 @@ fn measure(row: &ClientKind, scratch: &Scratch) -> Result<ClientMeasurement, Har
     let (definition, store) = (scratch.path.join("stub.toml"), scratch.path.join("store"));
     fs::write(&definition, format!("{DEFINITION}\n[client]\n{}\n", row.client)).map_err(io_failed)?;
     fs::write(scratch.path.join("client.py"), PYTHON_CLIENT).map_err(io_failed)?;
+
     let program = std::env::current_exe().map_err(io_failed)?;
     let mut command = Command::new(&program);
     command.arg("test").arg(&definition).arg("--store").arg(&store);
@@ -163,11 +159,13 @@ fn measure(row: &ClientKind, scratch: &Scratch) -> Result<ClientMeasurement, Har
     command.args(["--time-limit", TIME_LIMIT, "--concurrency", &row.clients.to_string()]);
     // In CI, the default is to check the history during the run.
     command.arg("--fail-fast=false").env_remove("GITHUB_ACTIONS");
+
     let output = scratch.run(command.stdin(Stdio::null())).map_err(io_failed)?;
     if !output.status.success() {
         let text = String::from_utf8_lossy(&output.stdout);
         return Err(failed(format!("the test failed ({}) {}", output.status, text.trim())));
     }
+
     let recorded = File::open(store.join("latest/history.jsonl")).map_err(io_failed)?;
     let reading = jsonl::read(BufReader::new(recorded)).map_err(|error| failed(error.to_string()))?;
     Ok(ClientMeasurement::of(&reading.history))

@@ -1,4 +1,4 @@
-//! `tribunal bench protocols`: compares the throughput, latency and availability of all protocols.
+//! Compares the throughput, latency and availability of all protocols.
 //!
 //! Each protocol runs in the simulator with five nodes and the first workload that it supports: once without faults,
 //! with ten clients at full speed, and once under every fault that it documents to tolerate. Rates and latencies are
@@ -6,15 +6,13 @@
 //! the same seed gives the same numbers everywhere. Only the number of virtual seconds per second depends on the
 //! machine.
 
-use super::{BenchResult, measure_each, usage};
+use super::Selection;
 use crate::check::statistics::{longest_outage, main_phase};
-use crate::cli::args::BenchArgs;
-use crate::cli::terminal;
 use crate::run::trial::{Trial, TrialResult};
 use checkers::Verdict;
 use cluster::HarnessError;
 use history::{FaultKind, History, Op, Time};
-use protocols::catalog::{PROTOCOLS, ProtocolInfo};
+use protocols::catalog::PROTOCOLS;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,7 +26,7 @@ const SEED: u64 = 1;
 
 /// The measurements of one protocol.
 #[derive(Debug, Serialize)]
-struct ProtocolMeasurement {
+pub struct ProtocolMeasurement {
     protocol: &'static str,
     workload: &'static str,
     #[serde(rename = "peace")]
@@ -66,30 +64,13 @@ struct UnderFaults {
     verdict: Verdict,
 }
 
-/// Measures the protocols and prints the table. Returns the exit code for the worst verdict on their histories.
-pub fn bench(args: &BenchArgs) -> BenchResult {
-    let wanted = |entry: &&ProtocolInfo| {
-        args.filter.as_ref().is_none_or(|filter| entry.name.contains(filter.as_str()))
-    };
-    let entries: Vec<&ProtocolInfo> = PROTOCOLS.iter().filter(wanted).collect();
-    if entries.is_empty() {
-        return Err(usage(format!("no protocol has {:?} in its name", args.filter.as_deref().unwrap_or(""))));
-    }
-    if !args.json {
-        terminal::print(HEAD);
-    }
-    Ok(measure_each(
-        &entries,
-        |entry| entry.name,
-        |entry| {
-            let measured = measure(entry.name)?;
-            let line = if args.json { serde_json::json!(measured).to_string() } else { measured.line() };
-            Ok((measured.under_faults.verdict.into(), format!("{line}\n")))
-        },
-    ))
+/// Returns the names of the selected protocols.
+pub fn selected(selection: &Selection) -> Vec<&'static str> {
+    PROTOCOLS.iter().map(|protocol| protocol.name).filter(|name| selection.includes(name)).collect()
 }
 
-const HEAD: &str = "\
+/// The text before the first row of the table.
+pub const HEAD: &str = "\
 Five simulated nodes. Without faults: 10 clients at full speed. Under faults: 50 operations per second, and every kind of fault
 that the protocol tolerates, so compare only rows with the same faults. Times are virtual. Virtual s/s: virtual seconds per
 second on one core.
@@ -99,7 +80,13 @@ second on one core.
 ";
 
 impl ProtocolMeasurement {
-    fn line(&self) -> String {
+    /// Returns the verdict on the history under faults.
+    pub fn verdict(&self) -> Verdict {
+        self.under_faults.verdict
+    }
+
+    /// Returns the row of the table.
+    pub fn line(&self) -> String {
         let ProtocolMeasurement { protocol, workload, without_faults, under_faults } = self;
         let [half, most] = without_faults.latency_us.map(|us| us as f64 / 1e3);
         format!(
@@ -123,7 +110,11 @@ impl UnderFaults {
     }
 }
 
-fn measure(protocol: &'static str) -> Result<ProtocolMeasurement, HarnessError> {
+/// Measures the protocol with this name.
+///
+/// # Errors
+/// If a run fails.
+pub fn measure(protocol: &'static str) -> Result<ProtocolMeasurement, HarnessError> {
     let base = Trial::of(protocol, SEED);
     let faultless = Trial {
         rate: 0.0,
@@ -132,11 +123,13 @@ fn measure(protocol: &'static str) -> Result<ProtocolMeasurement, HarnessError> 
         ..base.clone()
     };
     let without_faults = without_faults(&faultless.run()?);
+
     let interval = Duration::from_secs(5);
     let faulty = Trial { rate: 50.0, time: Duration::from_secs(FAULTY_SECONDS), interval, ..base };
     let begun = Instant::now();
     let result = faulty.run()?;
     let took = begun.elapsed();
+
     let nemesis: Vec<String> = faulty.nemesis.iter().map(ToString::to_string).collect();
     let (ok_percent, longest_outage) = availability(&result.history);
     let analysis = faulty.check(&result)?;

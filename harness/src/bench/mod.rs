@@ -1,0 +1,110 @@
+//! Measures checkers (here), protocols (`protocols.rs`) and clients (`clients/`).
+//!
+//! Every row of a checker is measured in its own process, so that its memory use can be measured separately. Its history is
+//! generated from a seed or recorded from a real system. The expected verdict is known in both cases, and a different
+//! one fails.
+
+pub mod clients;
+mod corpus;
+pub mod machine;
+pub mod measure;
+pub mod protocols;
+pub mod rows;
+pub mod scratch;
+pub mod table;
+
+use cluster::HarnessError;
+use history::formats::{Edn, Format};
+use history::{TimedEvent, jsonl};
+use measure::CheckerMeasurement;
+use rows::{Benchmark, HistorySource, Size};
+use scratch::Scratch;
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// Which benchmarks to run.
+#[derive(Debug, Clone)]
+pub struct Selection {
+    /// The text that their names contain; empty for all.
+    pub filter: String,
+    /// Whether checkers get only histories that take about a second, and clients run only once.
+    pub quick: bool,
+    /// Whether checkers also get histories that take minutes.
+    pub large: bool,
+}
+
+impl Selection {
+    /// Returns the selected benchmarks of checkers.
+    pub fn checkers(&self) -> Vec<Benchmark> {
+        let has_wanted_size = |row: &Benchmark| match row.size {
+            Size::Quick => true,
+            Size::Usual => !self.quick,
+            Size::Large => self.large,
+        };
+        rows::all().into_iter().filter(|row| has_wanted_size(row) && self.includes(row.name)).collect()
+    }
+
+    fn includes(&self, name: &str) -> bool {
+        name.contains(&self.filter)
+    }
+}
+
+/// Prepares the history of a row and measures it in a process of its own. `corpus` is the directory of recorded histories, unless it is
+/// the default one. Returns `None` if the row needs it and it is missing.
+///
+/// # Errors
+/// If the history cannot be written, or the process fails.
+pub fn measure_in_child(
+    row: &Benchmark,
+    corpus: Option<&Path>,
+    scratch: &Scratch,
+) -> Result<Option<CheckerMeasurement>, HarnessError> {
+    let doing = || format!("measure {}", row.name);
+    let file = match row.source {
+        HistorySource::Corpus(folder) => match corpus::folder(corpus, folder) {
+            Some(found) => found,
+            None => return Ok(None),
+        },
+        _ => {
+            let file = scratch.path.join(format!("history.{}", row.format.name()));
+            write(row, &file).map_err(|error| HarnessError::new(doing(), error))?;
+            file
+        }
+    };
+
+    let program = std::env::current_exe().map_err(|error| HarnessError::new(doing(), error))?;
+    let mut command = Command::new(program);
+    command.args(["bench", "checkers", "--measure", row.name, "--file"]).arg(&file);
+    command.stderr(Stdio::inherit()).stdin(Stdio::null());
+
+    let output = scratch.run(&mut command).map_err(|error| HarnessError::new(doing(), error))?;
+    if !output.status.success() {
+        return Err(HarnessError::new(doing(), format!("the measuring process failed ({})", output.status)));
+    }
+    serde_json::from_slice(&output.stdout).map(Some).map_err(|error| HarnessError::new(doing(), error))
+}
+
+/// Writes the history of a row event by event.
+fn write(row: &Benchmark, path: &Path) -> std::io::Result<()> {
+    let mut failed = None;
+    let sink = BufWriter::with_capacity(1 << 20, File::create(path)?);
+    let mut keep = |written: std::io::Result<()>| failed = failed.take().or(written.err());
+
+    if row.format == Format::Edn {
+        let mut edn = Edn::new(sink);
+        row.generate(&mut |entry: TimedEvent| keep(edn.add(&entry)));
+        edn.finish()?.flush()?;
+    } else {
+        let mut writer = jsonl::Writer::new(sink)?;
+        let mut count = 0usize;
+        row.generate(&mut |entry: TimedEvent| {
+            count += 1;
+            let added = writer.add(entry.time, entry.event).map(drop);
+            keep(if count.is_multiple_of(1 << 12) { added.and_then(|()| writer.commit()) } else { added });
+        });
+        writer.finish()?.flush()?;
+    }
+    failed.map_or(Ok(()), Err)
+}

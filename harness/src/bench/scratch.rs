@@ -1,0 +1,69 @@
+//! The temporary files and the measuring process of a benchmark, which must not outlive it.
+
+use cluster::HarnessError;
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{fs, io};
+
+/// Removes a [`Scratch`] from another thread. The process must exit afterwards.
+pub type Abort = Box<dyn FnOnce() + Send>;
+
+/// A temporary directory. On drop or on a signal it is removed, and the measuring process is killed.
+pub struct Scratch {
+    pub(super) path: PathBuf,
+    /// The process group of the measuring process.
+    measuring: Arc<Mutex<Option<Pid>>>,
+}
+
+impl Scratch {
+    /// Creates the directory. Before that, `on_signal` gets what to call when a signal ends the process.
+    ///
+    /// # Errors
+    /// If either fails.
+    pub fn new(on_signal: impl FnOnce(Abort) -> io::Result<()>) -> Result<Scratch, HarnessError> {
+        let path = std::env::temp_dir().join(format!("tribunal-bench-{}", std::process::id()));
+        let wrong = |error| HarnessError::new(format!("create {}", path.display()), error);
+        let measuring: Arc<Mutex<Option<Pid>>> = Arc::default();
+        let scratch = Scratch { path: path.clone(), measuring: Arc::clone(&measuring) };
+
+        let made = path.clone();
+        on_signal(Box::new(move || {
+            let measuring = measuring.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(group) = *measuring {
+                let _ = killpg(group, Signal::SIGKILL);
+            }
+            // Another thread may still be creating a file there.
+            let gone = || fs::remove_dir_all(&made).is_ok() || !made.exists();
+            let _ = (0..100).any(|_| gone());
+            // Keep the lock, so that other threads wait for the exit instead of reporting errors.
+            std::mem::forget(measuring);
+        }))
+        .map_err(wrong)?;
+
+        fs::create_dir(&path).map_err(wrong)?;
+        Ok(scratch)
+    }
+
+    /// Runs a process that is killed together with this one.
+    pub(super) fn run(&self, command: &mut Command) -> io::Result<Output> {
+        let mut measuring = self.measuring.lock().unwrap_or_else(PoisonError::into_inner);
+        let child = command.process_group(0).stdout(Stdio::piped()).spawn()?;
+        *measuring = i32::try_from(child.id()).ok().map(Pid::from_raw);
+        drop(measuring);
+
+        let output = child.wait_with_output();
+        *self.measuring.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        output
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ending = self.measuring.lock();
+        let _ = fs::remove_dir_all(&self.path);
+    }
+}
