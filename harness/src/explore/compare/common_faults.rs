@@ -10,7 +10,9 @@ use std::iter;
 pub struct CommonFaults {
     /// The faults as a list for `--nemesis`.
     pub nemesis: String,
-    /// The kinds of which some or all faults are left out, each with the systems that limit it.
+    /// The kinds of which only some faults are injected, each with the systems that limit it.
+    pub limited: Vec<String>,
+    /// The kinds of which no fault is injected, each with the systems that prevent it.
     pub left_out: Vec<String>,
     /// The systems that get these faults although they do not claim to tolerate any.
     pub exposed: Vec<String>,
@@ -21,11 +23,14 @@ impl CommonFaults {
     /// default, as a list for `--nemesis`.
     pub fn of(defaults: &[(String, String)]) -> CommonFaults {
         let (exposed, tolerant): (Vec<_>, Vec<_>) = defaults.iter().partition(|(_, list)| list == "none");
-        let (mut common, mut left_out) = (Vec::new(), Vec::new());
+        let (mut common, mut limited, mut left_out) = (Vec::new(), Vec::new(), Vec::new());
+
         for kind in DEFAULT_FAULTS {
             let whole = kind.name();
             let systems: Vec<(&str, Vec<&str>)> =
                 tolerant.iter().map(|(system, list)| (system.as_str(), items(list, kind))).collect();
+
+            let before = common.len();
             for item in iter::once(&whole).chain(systems.iter().flat_map(|(_, items)| items)) {
                 let is_common =
                     systems.iter().all(|(_, items)| items.contains(&whole) || items.contains(item));
@@ -33,6 +38,8 @@ impl CommonFaults {
                     common.push(*item);
                 }
             }
+            let is_injected = common.len() > before;
+
             let limits = systems.iter().filter(|(_, items)| !items.contains(&whole));
             let limits: Vec<String> = limits
                 .map(|(system, items)| match items.is_empty() {
@@ -41,12 +48,15 @@ impl CommonFaults {
                 })
                 .collect();
             if !limits.is_empty() {
-                left_out.push(format!("{whole} ({})", limits.join("; ")));
+                let kinds = if is_injected { &mut limited } else { &mut left_out };
+                kinds.push(format!("{whole} ({})", limits.join("; ")));
             }
         }
+
         let nemesis = if common.is_empty() { "none".to_owned() } else { common.join(",") };
         CommonFaults {
             nemesis,
+            limited,
             left_out,
             exposed: exposed.into_iter().map(|(system, _)| system.clone()).collect(),
         }
@@ -61,6 +71,12 @@ impl CommonFaults {
                 "Without documented tolerance of faults, but exposed to the same ones: {systems}.\n"
             );
         }
+
+        if !self.limited.is_empty() {
+            let faults = self.limited.join(", ");
+            notes += &format!("Default faults that are limited for all systems: {faults}.\n");
+        }
+
         if !self.left_out.is_empty() {
             let faults = self.left_out.join(", ");
             notes += &format!(
@@ -87,11 +103,11 @@ mod tests {
             let systems = lists.iter().zip(["a", "b"]);
             let defaults: Vec<_> =
                 systems.map(|(list, name)| (name.to_owned(), (*list).to_owned())).collect();
-            let CommonFaults { nemesis, left_out, exposed } = CommonFaults::of(&defaults);
-            (nemesis, left_out.join(", "), exposed.join(", "))
+            let CommonFaults { nemesis, limited, left_out, exposed } = CommonFaults::of(&defaults);
+            (nemesis, [limited, left_out].concat().join(", "), exposed.join(", "))
         };
         let all = "partition,kill,pause,packets";
-        for (lists, nemesis, left_out, exposed) in [
+        for (lists, nemesis, restricted, exposed) in [
             ([all, all], all, "", ""),
             ([all, "none"], all, "", "b"),
             (["none", "none"], all, "", "a, b"),
@@ -109,8 +125,25 @@ mod tests {
                 "",
             ),
         ] {
-            let expected = (nemesis.to_owned(), left_out.to_owned(), exposed.to_owned());
+            let expected = (nemesis.to_owned(), restricted.to_owned(), exposed.to_owned());
             assert_eq!(common(&lists), expected);
         }
+    }
+
+    #[test]
+    fn only_a_kind_of_which_nothing_is_injected_is_called_left_out() {
+        let notes = |lists: [&str; 2]| {
+            let named = |(name, list): (&str, &str)| (name.to_owned(), list.to_owned());
+            CommonFaults::of(&Vec::from_iter(["a", "b"].into_iter().zip(lists).map(named))).notes()
+        };
+
+        let limited = notes(["partition,kill,pause,packets", "partition,kill:one,pause,packets"]);
+        assert_eq!(limited, "Default faults that are limited for all systems: kill (b: only kill:one).\n");
+
+        let disjoint = notes(["partition,kill:loop,pause,packets", "partition,kill:one,pause,packets"]);
+        assert!(
+            disjoint.starts_with("Default faults that are left out") && disjoint.lines().count() == 1,
+            "{disjoint}"
+        );
     }
 }

@@ -6,6 +6,9 @@ use crate::report::markup;
 use crate::spec::command::quote_for_shell;
 use std::fmt::Write;
 
+/// The largest number of characters in a cell on a terminal.
+const MAX_WIDTH: usize = 46;
+
 /// The rows of the table: a name, and a cell for each system.
 fn rows(comparison: &Comparison) -> Vec<(String, Vec<String>)> {
     let systems = &comparison.systems;
@@ -68,24 +71,39 @@ pub fn text(comparison: &Comparison) -> String {
     let heads = comparison.systems.iter().map(|system| system.system.clone()).collect();
     let mut rows = rows(comparison);
     rows.insert(0, (String::new(), heads));
-    let width = |cells: &mut dyn Iterator<Item = &String>| {
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0).min(46)
-    };
+    for cell in rows.iter_mut().flat_map(|(_, cells)| cells) {
+        *cell = shortened(cell);
+    }
+
+    let width =
+        |cells: &mut dyn Iterator<Item = &String>| cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
     let first = width(&mut rows.iter().map(|(name, _)| name));
     let widths: Vec<usize> = (0..comparison.systems.len())
         .map(|column| width(&mut rows.iter().map(|(_, cells)| &cells[column])))
         .collect();
+
     let mut page = String::new();
     for (name, cells) in &rows {
         let _ = write!(page, "{name:first$}");
         for (cell, width) in cells.iter().zip(&widths) {
-            let shown: String = cell.chars().take(46).collect();
-            let _ = write!(page, "  {shown:width$}");
+            let _ = write!(page, "  {cell:width$}");
         }
         page.truncate(page.trim_end().len());
         page.push('\n');
     }
     page
+}
+
+/// Returns the words of a cell that fit into a column, and `…` for the others. Only a first word that is too long is cut.
+fn shortened(cell: &str) -> String {
+    if cell.chars().count() <= MAX_WIDTH {
+        return cell.to_owned();
+    }
+
+    // The last of these characters gives way to the ellipsis. If it is a space, the word before it is complete.
+    let mut kept: Vec<char> = cell.chars().take(MAX_WIDTH).collect();
+    kept.truncate(kept.iter().rposition(|letter| *letter == ' ').unwrap_or(MAX_WIDTH - 1));
+    format!("{}…", String::from_iter(kept).trim_end_matches([' ', ',', ':']))
 }
 
 /// Returns the table of a comparison as an HTML page, with a bar for each value.
@@ -113,6 +131,18 @@ mod tests {
         let options = ["--set", "title=a b"].map(str::to_owned).to_vec();
         let page = html(&Comparison { options, systems: Vec::new() });
         assert!(page.contains("<code>--set 'title=a b'</code>"), "{page}");
+    }
+
+    #[test]
+    fn long_cells_end_after_a_whole_word() {
+        let failure = "157 fail: not the leader, and no leader is known";
+        assert_eq!(shortened(failure), "157 fail: not the leader, and no leader is…");
+
+        let word = |length: usize| "ä".repeat(length);
+        assert_eq!(shortened(&word(MAX_WIDTH)), word(MAX_WIDTH));
+        assert_eq!(shortened(&word(MAX_WIDTH + 1)), word(MAX_WIDTH - 1) + "…");
+        let fitting = format!("a {}", word(MAX_WIDTH - 3));
+        assert_eq!(shortened(&format!("{fitting} b")), format!("{fitting}…"));
     }
 
     #[test]
