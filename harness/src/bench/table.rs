@@ -3,6 +3,7 @@
 use super::machine::Machine;
 use super::measure::CheckerMeasurement;
 use super::rows::Benchmark;
+use crate::report::count::counted;
 use checkers::Verdict;
 use serde_json::json;
 use std::fmt::Write;
@@ -170,8 +171,10 @@ impl Table {
         match self.json {
             true => String::new(),
             false => format!(
-                "\n{} rows, {} with a wrong verdict, {} that missed a goal\n",
-                self.lines, self.wrong, self.missed
+                "\n{}, {} with a wrong verdict, {} that missed a goal\n",
+                counted(self.lines, "row", "rows"),
+                self.wrong,
+                self.missed
             ),
         }
     }

@@ -4,6 +4,7 @@ use super::exit::Exit;
 use super::syntax::CommandLine;
 use super::terminal::{self, Terminal, signals};
 use crate::explore::sweep::kubernetes::pod::{self, Part};
+use crate::report::count::counted;
 use cluster::HarnessError;
 use std::ffi::OsString;
 use std::io::{stdin, stdout};
@@ -38,6 +39,6 @@ fn run_part(directory: &Path, version: &str) -> Result<Exit, HarnessError> {
         return Ok(Exit::Harness);
     };
 
-    terminal::print(&format!("{} tests\n", part.sweep.tests_left()));
+    terminal::print(&format!("{}\n", counted(part.sweep.tests_left(), "test", "tests")));
     Ok(if part.run(&stop, &Terminal)? { Exit::Valid } else { Exit::Harness })
 }

@@ -11,6 +11,7 @@ use crate::explore::replay::difference::{HistoryMatch, Original};
 use crate::explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
 use crate::explore::replay::{Replay, summary};
 use crate::recorded::run::RecordedRun;
+use crate::report::count::counted;
 use cluster::HarnessError;
 use history::Time;
 use serde_json::json;
@@ -97,7 +98,8 @@ fn several(replay: &Replay<'_>, count: u32) -> Result<Exit, HarnessError> {
     let exit = Exit::of(runs.conclusion);
 
     let Some(share) = summary::share_of_anomalies(&runs.verdicts) else {
-        terminal::print(&format!("no anomaly in {} runs, all of them undecided\n", runs.verdicts.len()));
+        let undecided = counted(runs.verdicts.len(), "run, which is", "runs, all of them");
+        terminal::print(&format!("no anomaly in {undecided} undecided\n"));
         return Ok(exit.combine(Exit::Unknown));
     };
     terminal::print(&format!("{share}\n"));

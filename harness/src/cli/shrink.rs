@@ -6,8 +6,9 @@ use super::exit::Exit;
 use super::syntax::CommandLine;
 use super::terminal::progress::{self, Progress};
 use super::terminal::{self, signals};
-use crate::explore::shrink::{Limits, Search};
+use crate::explore::shrink::{Limits, Search, size_text};
 use crate::recorded::run::RecordedRun;
+use crate::report::count::counted;
 use crate::spec::{Target, TestSpec};
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::RunDirectory;
@@ -37,21 +38,25 @@ fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> 
 }
 
 fn run(mut search: Search) -> Result<Exit, HarnessError> {
-    let ((operations, faults), begun) = (search.best.size(), Instant::now());
-    terminal::print(&format!("{}: {operations} operations, {faults} faults\n", search.anomaly()));
+    let begun = Instant::now();
+    terminal::print(&format!("{}: {}\n", search.anomaly(), size_text(search.best.size())));
+
     let is_reproduced = search.minimize(progress::show);
     progress::show("");
     if !is_reproduced {
         terminal::warn(&search.why_not_reproduced());
         return Ok(search.last_error.map_or(Exit::Unknown, |error| terminal::fail(&error, Exit::Harness)));
     }
+
     let done = match search.is_over() {
         true if search.is_interrupted() => " (interrupted)",
         true => " (stopped before the end)",
         false => "",
     };
     let seconds = begun.elapsed().as_secs_f64();
-    terminal::print(&format!("left after {} runs in {seconds:.0} s{done}: {}\n", search.runs, search.best));
+    let runs = counted(search.runs, "run", "runs");
+    terminal::print(&format!("left after {runs} in {seconds:.0} s{done}: {}\n", search.best));
+
     if let Some((shown, runs)) = search.confirm() {
         progress::show("");
         let advice =

@@ -12,6 +12,7 @@ use crate::explore::sweep::results::{self, TestLine};
 use crate::explore::sweep::smallest::Smallest;
 use crate::explore::sweep::{Findings, Limits, Sweep, detection, directory};
 use crate::recorded::run::RecordedRun;
+use crate::report::count::counted;
 use cluster::HarnessError;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -87,7 +88,7 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all results.
 fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Result<Exit, HarnessError> {
     let (stop, directory) = (signals::stop_flag()?, sweep.directory().display());
-    terminal::print(&format!("{} tests, results in {directory}\n", sweep.tests_left()));
+    terminal::print(&format!("{}, results in {directory}\n", counted(sweep.tests_left(), "test", "tests")));
 
     let Findings { results, left, failure, conclusion } = match submission {
         Some(submission) => submission.run(sweep, options.limits, &stop, &Terminal)?,
@@ -104,8 +105,10 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     publish(&results, &smallest.runs);
     let missing = match (left, smallest.unfinished) {
         (0, 0) => None,
-        (0, anomalies) => Some(format!("{anomalies} anomalies were not shrunk to the end")),
-        (tests, _) => Some(format!("{tests} tests were not run")),
+        (0, anomalies) => {
+            Some(counted(anomalies, "anomaly was", "anomalies were") + " not shrunk to the end")
+        }
+        (tests, _) => Some(counted(tests, "test was", "tests were") + " not run"),
     };
     if let Some(missing) = missing {
         terminal::warn(&format!("{missing}; continue with --resume {directory}"));
@@ -133,9 +136,9 @@ pub fn merge(args: &MergeArgs) -> Exit {
     }
     publish(&merged.results, &BTreeMap::new());
     if merged.missing > 0 {
-        let missing = merged.missing;
+        let missing = counted(merged.missing, "test has", "tests have");
         terminal::warn(&format!(
-            "{missing} tests have no result; continue their sweeps with `tribunal sweep --resume DIR`"
+            "{missing} no result; continue their sweeps with `tribunal sweep --resume DIR`"
         ));
     }
 

@@ -1,6 +1,7 @@
 //! The results of a run as text, as a page and for CI systems. Nothing is printed here.
 
 pub mod anomaly_plots;
+pub mod count;
 pub mod fault_coverage;
 pub mod junit;
 pub mod markup;

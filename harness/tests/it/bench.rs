@@ -30,7 +30,7 @@ fn a_row_is_printed_as_text_and_json() {
 
     let (code, out, err) = bench(&["--filter", "862"]);
     assert_eq!(code, Some(0), "{out}{err}");
-    assert!(out.contains("register: 862") && out.contains("1 rows, 0 with a wrong verdict"), "{out}");
+    assert!(out.contains("register: 862") && out.contains("1 row, 0 with a wrong verdict"), "{out}");
     let (code, _, err) = bench(&["--filter", "frob"]);
     assert_eq!(code, Some(254), "{err}");
 }

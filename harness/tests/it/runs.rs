@@ -98,7 +98,7 @@ fn a_run_branches_just_before_an_anomaly_a_new_leader_or_a_fault() {
     };
     let stop = |until: &str| -> f64 {
         let ended = branch(until);
-        assert!(ended.out.contains(" of 1 branches"), "{}", ended.transcript());
+        assert!(ended.out.contains(" of 1 branch\n"), "{}", ended.transcript());
         let time = ended.err.split("stopping at ").nth(1).and_then(|rest| rest.split('s').next());
         time.and_then(|time| time.parse().ok()).unwrap_or_else(|| panic!("{}", ended.transcript()))
     };

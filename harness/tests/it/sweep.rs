@@ -167,7 +167,7 @@ fn an_anomaly_is_reported_although_the_tests_are_quiet() {
     let store = TempDir::new().expect("there is a temporary directory");
     let ended = run(&[&stale_read::sweep()[..], &["--quiet"]].concat(), store.path());
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(ended.out.contains("1 runs: 0 valid, 1 invalid"), "{}", ended.transcript());
+    assert!(ended.out.contains("1 run: 0 valid, 1 invalid"), "{}", ended.transcript());
 }
 
 #[test]
@@ -224,8 +224,8 @@ workloads = ["unheard-of"]
     let suite = suite.to_str().expect("it is text");
     let ended = run(&["sweep", "--suite", suite, "--jobs", "1", "--no-shrink"], store.path());
     assert_eq!(ended.code, Some(1), "{}", ended.transcript());
-    assert!(ended.out.contains("1 runs: 0 valid, 1 invalid"), "{}", ended.transcript());
-    let missing = ended.err.contains("1 tests were not run") && ended.err.contains("--workload unheard-of");
+    assert!(ended.out.contains("1 run: 0 valid, 1 invalid"), "{}", ended.transcript());
+    let missing = ended.err.contains("1 test was not run") && ended.err.contains("--workload unheard-of");
     assert!(missing, "{}", ended.transcript());
 }
 
@@ -282,7 +282,7 @@ fn a_signal_to_a_sweep_ends_its_tests_on_real_processes() {
     wait_until("the sweep ends", || child.try_wait().expect("it is our child").is_some());
     let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
     assert_eq!(ended.code, Some(2), "{}", ended.transcript());
-    assert!(ended.err.contains("1 tests were not run; continue with --resume"), "{}", ended.transcript());
+    assert!(ended.err.contains("1 test was not run; continue with --resume"), "{}", ended.transcript());
 }
 
 /// Writes a sweep whose tests have ended with anomalies, and resumes it, so that only these are left to shrink. Their runs,

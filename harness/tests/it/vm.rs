@@ -227,7 +227,7 @@ fn soak_the_smallest_run_with_an_anomaly_is_exact_too() {
     let shrunk = run(&["shrink", recorded.to_str().unwrap(), "--time-budget", "1s"], store.path());
     let text = shrunk.transcript();
     assert!(
-        shrunk.code == Some(1) && text.contains("left after 1 runs") && text.contains(": 1 operations"),
+        shrunk.code == Some(1) && text.contains("left after 1 run ") && text.contains(": 1 operation"),
         "{text}"
     );
     let portable = text.lines().find_map(|line| line.strip_prefix("portable:")?.split_whitespace().next());

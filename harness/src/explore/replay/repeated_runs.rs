@@ -2,6 +2,7 @@
 
 use crate::check::analyze::Analysis;
 use crate::explore::{Conclusion, Listener};
+use crate::report::count::counted;
 use crate::run::{RunResult, Silent};
 use checkers::Verdict;
 use cluster::HarnessError;
@@ -72,9 +73,9 @@ impl RepeatedRuns {
 
             runs.add(number, result, listener);
             if number < count && runs.all_fail_alike() {
-                let left = count - number;
-                listener
-                    .warning(&format!("{left} more runs were left out: they would end with the same error"));
+                let left =
+                    counted(count - number, "more run was left out: it", "more runs were left out: they");
+                listener.warning(&format!("{left} would end with the same error"));
                 break;
             }
         }

@@ -1,6 +1,7 @@
 //! The results of repeated runs and of branches as text.
 
 use super::repeated_runs::RepeatedRuns;
+use crate::report::count::counted;
 use checkers::Verdict;
 
 /// Returns as text in how many runs an anomaly was found, not counting those with the verdict `unknown`; `None` if there are no
@@ -15,9 +16,14 @@ pub fn share_of_anomalies(verdicts: &[Verdict]) -> Option<String> {
 
     let (low, high) = confidence(failures, decided);
     let share = 100.0 * f64::from(failures) / f64::from(decided);
-    let others = if undecided == 0 { String::new() } else { format!("; {undecided} more were undecided") };
+    let others = if undecided == 0 {
+        String::new()
+    } else {
+        format!("; {} undecided", counted(undecided, "more was", "more were"))
+    };
     Some(format!(
-        "an anomaly in {failures} of {decided} runs: {share:.0} % (95 % confidence: {low:.0} to {high:.0} %){others}"
+        "an anomaly in {failures} of {}: {share:.0} % (95 % confidence: {low:.0} to {high:.0} %){others}",
+        counted(decided, "run", "runs")
     ))
 }
 
@@ -29,7 +35,10 @@ pub fn of_branches(branches: &RepeatedRuns) -> String {
         count => format!("; errors: {count}"),
     };
 
-    let mut text = format!("an anomaly in {total} of {} branches{errors}\n", branches.verdicts.len());
+    let mut text = format!(
+        "an anomaly in {total} of {}{errors}\n",
+        counted(branches.verdicts.len(), "branch", "branches")
+    );
     for (name, (count, path)) in &branches.anomalies {
         text += &format!("{name}: {count}, first with `tribunal replay {}`\n", path.display());
     }

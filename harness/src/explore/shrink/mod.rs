@@ -14,6 +14,7 @@ mod windows;
 use crate::check::analyze::Analysis;
 use crate::check::rules;
 use crate::recorded::run::RecordedRun;
+use crate::report::count::counted;
 use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
 use crate::spec::{Faults, Input, Operations, Target, TestSpec, faults};
 use crate::store::portable::{self, Portable};
@@ -224,8 +225,8 @@ impl Search {
         }
         let may = if self.base.spec.on.is_vm() { "repeats it exactly" } else { "may still repeat it" };
         format!(
-            "the operations and faults of this run did not lead to the anomaly again in {} runs; `tribunal replay` {may}",
-            self.runs
+            "the operations and faults of this run did not lead to the anomaly again in {}; `tribunal replay` {may}",
+            counted(self.runs, "run", "runs")
         )
     }
 
@@ -373,8 +374,11 @@ impl Search {
             }
         };
         self.best = Candidate { seed, ..candidate };
-        let (operations, faults) = self.best.size();
-        (self.status)(&format!("{operations} operations, {faults} faults after {} runs", self.runs));
+        (self.status)(&format!(
+            "{} after {}",
+            size_text(self.best.size()),
+            counted(self.runs, "run", "runs")
+        ));
         Some(found)
     }
 
@@ -402,8 +406,8 @@ impl Search {
             return None;
         }
         self.runs += 1;
-        let ((operations, faults), runs) = (candidate.size(), self.runs);
-        (self.status)(&format!("run {runs}: trying {operations} operations, {faults} faults"));
+        (self.status)(&format!("run {}: trying {}", self.runs, size_text(candidate.size())));
+
         let result = Executor::new(&self.stop).execute(self.test(&candidate));
         // A signal ends runs in virtual machines with an error.
         if !self.is_interrupted() {
@@ -459,6 +463,11 @@ impl TargetAnomaly {
             of_checker.flat_map(|report| &report.anomalies).find(|anomaly| anomaly.name == self.name)?;
         Some(FoundAnomaly::new(anomaly, history, clients))
     }
+}
+
+/// Returns the size of a run as text, such as `3 operations, 1 fault`.
+pub fn size_text((operations, faults): (usize, usize)) -> String {
+    format!("{}, {}", counted(operations, "operation", "operations"), counted(faults, "fault", "faults"))
 }
 
 /// Returns the first anomaly that a client observed, or else any other.

@@ -1,6 +1,7 @@
 //! How many seeds it took until each known bug was found.
 
 use super::results::{TestLine, bug_and_others, combination};
+use crate::report::count::counted;
 use crate::spec::command::quote_for_shell;
 use protocols::Bug;
 use std::collections::BTreeMap;
@@ -29,8 +30,10 @@ pub fn table(results: &[TestLine]) -> String {
         return String::new();
     }
     let found = searches.values().filter(|search| !search.finds.is_empty()).count();
-    let mut page =
-        format!("\n{found} of {} bugs were found. Seeds until each was found:\n\n", searches.len());
+    let mut page = format!(
+        "\n{found} of {} found. Seeds until each was found:\n\n",
+        counted(searches.len(), "bug was", "bugs were")
+    );
     let _ = writeln!(page, "| Bug | Test | Found | Median | Worst | First anomaly |");
     let _ = writeln!(page, "|---|---|---|---|---|---|");
     for ((_, bug, options), search) in &searches {
@@ -86,7 +89,11 @@ impl Search {
 
     /// Returns the number of finds and of runs as text, such as `3 of 20`, and the number of errors if there were any.
     fn found(&self) -> String {
-        let errors = if self.errors == 0 { String::new() } else { format!(" ({} errors)", self.errors) };
+        let errors = if self.errors == 0 {
+            String::new()
+        } else {
+            format!(" ({})", counted(self.errors, "error", "errors"))
+        };
         format!("{} of {}{errors}", self.finds.len(), self.runs)
     }
 

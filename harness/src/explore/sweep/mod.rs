@@ -18,6 +18,7 @@ mod shard;
 pub mod smallest;
 
 use super::{Conclusion, Listener};
+use crate::report::count::counted;
 use crate::spec::syntax::Syntax;
 use crate::spec::{TestSpec, passwords};
 use child::Ended;
@@ -107,7 +108,7 @@ impl Shared {
     /// Returns the line that shows the progress of `total` tests.
     fn progress(&self, total: usize, begun: Instant) -> String {
         let rate = self.done as f64 / begun.elapsed().as_secs_f64();
-        format!("{} of {total} tests, {} invalid, {rate:.1}/s", self.done, self.invalid)
+        format!("{} of {}, {} invalid, {rate:.1}/s", self.done, counted(total, "test", "tests"), self.invalid)
     }
 }
 

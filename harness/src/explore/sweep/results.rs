@@ -2,6 +2,7 @@
 
 use crate::check::reach::Reach;
 use crate::explore::Conclusion;
+use crate::report::count::counted;
 use crate::spec::command;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
@@ -300,12 +301,12 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
 pub fn summary(results: &[TestLine], smallest: &BTreeMap<String, String>) -> String {
     let count = |verdict: &str| results.iter().filter(|line| line.verdict == verdict).count();
     let mut page = format!(
-        "{} runs: {} valid, {} invalid, {} unknown, {} errors\n",
-        results.len(),
+        "{}: {} valid, {} invalid, {} unknown, {}\n",
+        counted(results.len(), "run", "runs"),
         count("valid"),
         count("invalid"),
         count("unknown"),
-        count("error")
+        counted(count("error"), "error", "errors")
     );
     for (system, message) in never_held(results) {
         let _ = writeln!(page, "incomplete: the assertion {message:?} of {system} has held in no run");

@@ -8,6 +8,7 @@ use super::{Job, Submission, pod, received_run};
 use crate::explore::Listener;
 use crate::explore::sweep::results::TestLine;
 use crate::explore::sweep::{Limits, Shared, Sweep};
+use crate::report::count::counted;
 use crate::spec::passwords;
 use cluster::HarnessError;
 use nix::sys::signal::Signal;
@@ -106,9 +107,9 @@ fn submit(
     }
 
     listener.warning(&format!(
-        "{verb} the Job {} with {} parts in {}",
+        "{verb} the Job {} with {} in {}",
         job.name,
-        job.parts,
+        counted(job.parts, "part", "parts"),
         job.kubectl.place()
     ));
     Ok(())
@@ -258,7 +259,12 @@ impl<'c> Controller<'c> {
 
     fn show_progress(&self) {
         let State { shared, served, ended, .. } = &*self.state();
-        let parts = format!("{} parts run, {} of {} have ended", served.len(), ended.len(), self.job.parts);
+        let parts = format!(
+            "{}, {} of {} have ended",
+            counted(served.len(), "part runs", "parts run"),
+            ended.len(),
+            self.job.parts
+        );
         self.listener.status(&format!("{}; {parts}", shared.progress(self.sweep.left.len(), self.begun)));
     }
 
