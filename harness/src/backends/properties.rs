@@ -27,6 +27,8 @@ pub struct Properties {
     /// Whether a run uses what other programs manage, such as a container engine or other hosts. Its effects are not confined
     /// to the run directory then, and it cannot be sent elsewhere.
     pub uses_infrastructure: bool,
+    /// Whether this process creates network namespaces, for which a container needs further rights. An enclosure has its own.
+    pub needs_namespaces: bool,
 }
 
 /// How long a run takes, compared with its time limit.
@@ -67,5 +69,6 @@ impl Properties {
         cuts_client_links: false,
         delays_threads: false,
         uses_infrastructure: false,
+        needs_namespaces: false,
     };
 }

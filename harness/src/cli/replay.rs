@@ -6,6 +6,7 @@ use super::exit::Exit;
 use super::syntax::CommandLine;
 use super::terminal::progress::Progress;
 use super::terminal::{self, Terminal, github, signals};
+use crate::backends::Properties;
 use crate::explore::Listener;
 use crate::explore::replay::difference::{HistoryMatch, Original};
 use crate::explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
@@ -30,25 +31,30 @@ pub fn replay(args: &ReplayArgs, trusted: bool) -> Exit {
 }
 
 fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<RecordedRun, HarnessError> {
-    if args.inexact && !run.spec.on.is_vm() {
+    let Properties { is_enclosed, replays_exactly, .. } = run.spec.on.properties();
+
+    if args.inexact && !is_enclosed {
         return Err(HarnessError::new("use --inexact", "it applies only to runs with --on vm"));
     }
-    if args.shell && !run.spec.on.is_vm() {
+    if args.shell && !is_enclosed {
         return Err(HarnessError::new("use --shell", "it applies only to runs with --on vm"));
     }
-    if args.branches.is_some() && !run.spec.on.is_deterministic() {
+    if args.branches.is_some() && !replays_exactly {
         return Err(HarnessError::new("use --branches", "it applies only to runs with --on sim or --on vm"));
     }
+
     if args.until.is_some() && !args.shell && args.branches.is_none() {
         return Err(HarnessError::new("use --until", "it requires --shell or --branches"));
     }
-    if args.until.is_some() && !run.spec.branch.is_empty() && run.spec.on.is_vm() {
+    // An enclosure can be copied for only one branch.
+    if args.until.is_some() && !run.spec.branch.is_empty() && is_enclosed {
         let why = "this run is a branch already";
         return Err(
             HarnessError::new("use --until", why).advise("Use it for the run from which it branched.")
         );
     }
-    if args.times > 1 && run.spec.on.is_deterministic() {
+
+    if args.times > 1 && replays_exactly {
         let why = format!("a run on {} is the same every time", run.spec.on.name());
         return Err(HarnessError::new("use --times", why).advise("Use `tribunal test` with other seeds."));
     }

@@ -2,6 +2,7 @@
 //! it.
 
 use super::trust::{self, Consent};
+use crate::backends::Disks;
 use crate::check::analyze;
 use crate::spec::passwords::SSH_PASSWORD_VARIABLE;
 use crate::spec::syntax::Syntax;
@@ -87,8 +88,11 @@ impl RecordedRun {
             false => failed(&format!("its test.json has unusable arguments: {why}")),
         })?;
         let mut spec = on_this_machine(spec, &run.path);
+
         // Until test.json recorded the model, power cuts kept only what was synced.
-        if test.disk_model.is_none() && test.nemesis.contains(&FaultKind::Crash) && !spec.on.is_sim() {
+        let cuts_real_disks =
+            test.nemesis.contains(&FaultKind::Crash) && spec.on.properties().disks != Disks::Simulated;
+        if test.disk_model.is_none() && cuts_real_disks {
             spec.disk_model.get_or_insert(DiskModel::Posix);
         }
 

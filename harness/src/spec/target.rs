@@ -143,7 +143,9 @@ impl Target {
                 ..exact
             },
             Target::Local => Properties { delays_threads: true, ..real },
-            Target::Netns => Properties { delays_threads: true, cuts_client_links: true, ..real },
+            Target::Netns => {
+                Properties { delays_threads: true, cuts_client_links: true, needs_namespaces: true, ..real }
+            }
             Target::Vm(_) => Properties {
                 is_enclosed: true,
                 cost: Cost::High,

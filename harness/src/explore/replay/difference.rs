@@ -3,7 +3,6 @@
 use crate::check::analyze;
 use crate::recorded::run::RecordedRun;
 use crate::run::RunResult;
-use crate::spec::Target;
 use history::History;
 use std::path::PathBuf;
 
@@ -45,7 +44,7 @@ impl<'r> Original<'r> {
 
     /// Returns how this repetition differs.
     pub fn compare(self, repeated: &RunResult) -> Difference {
-        let expected = self.run.digest.as_ref().filter(|_| self.run.spec.on.is_deterministic());
+        let expected = self.run.digest.as_ref().filter(|_| self.run.spec.on.properties().replays_exactly);
         let history = expected.map(|digest| {
             if *digest == repeated.analysis.digest {
                 return HistoryMatch::Same;
@@ -74,12 +73,14 @@ fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
 /// Returns why a repeated run may differ, as far as it is known.
 fn reason(run: &RecordedRun) -> String {
     let (recorded, own) = (&run.test.version, env!("CARGO_PKG_VERSION"));
-    match run.spec.on {
-        Target::Vm(_) => "; this is expected with --inexact, and if a run was interrupted".to_owned(),
-        _ if run.test.workload.starts_with(workloads::maelstrom::PREFIX) => {
-            "; this is expected if the program, its runtime or its environment has changed, or a run was interrupted or warned of it".to_owned()
-        }
-        _ if recorded == own => "; if neither run was interrupted, please report this bug".to_owned(),
-        _ => format!(": version {recorded} recorded it, this is {own}"),
+
+    if run.spec.on.properties().is_enclosed {
+        "; this is expected with --inexact, and if a run was interrupted".to_owned()
+    } else if run.test.workload.starts_with(workloads::maelstrom::PREFIX) {
+        "; this is expected if the program, its runtime or its environment has changed, or a run was interrupted or warned of it".to_owned()
+    } else if recorded == own {
+        "; if neither run was interrupted, please report this bug".to_owned()
+    } else {
+        format!(": version {recorded} recorded it, this is {own}")
     }
 }

@@ -96,7 +96,7 @@ fn repeated(run: &RecordedRun, store: PathBuf) -> Result<TestSpec, HarnessError>
     let spec = TestSpec { on: spec.on.clone().resolve()?.0, store, ..spec };
 
     // Where runs are exact, the seed repeats everything. On real clusters the generator would react to their timing.
-    if spec.on.is_deterministic() || spec.operations.is_some() {
+    if spec.on.properties().replays_exactly || spec.operations.is_some() {
         return Ok(spec);
     }
 

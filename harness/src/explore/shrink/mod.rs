@@ -11,12 +11,13 @@ mod found_anomaly;
 mod minimize;
 mod windows;
 
+use crate::backends::{Cost, Properties};
 use crate::check::analyze::Analysis;
 use crate::check::rules;
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
 use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
-use crate::spec::{Faults, Input, Operations, Target, TestSpec, faults};
+use crate::spec::{Faults, Input, Operations, TestSpec, faults};
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::TestFile;
 use candidate::Candidate;
@@ -35,14 +36,14 @@ use std::time::{Duration, Instant};
 
 /// The default of `--time-budget`.
 const TIME_BUDGET: Duration = Duration::from_secs(5 * 60);
-/// The default of `--time-budget` for runs in virtual machines.
-const TIME_BUDGET_IN_MACHINE: Duration = Duration::from_secs(15 * 60);
+/// The default of `--time-budget` for costly runs, such as those in virtual machines.
+const COSTLY_TIME_BUDGET: Duration = Duration::from_secs(15 * 60);
 /// The number of seeds with which the whole run is tried, before it counts as not reproducible.
 const FIRST_TRIES: u32 = 100;
 /// The default of `--tries` for runs on real clusters.
 const DEFAULT_TRIES: u32 = 3;
-/// The number of seeds with which the first parts of a run in a virtual machine are tried.
-const FIRST_TRIES_IN_MACHINE: u64 = 3;
+/// The number of seeds with which the parts of the recorded run are tried.
+const FIRST_TRIES_OF_PARTS: u64 = 3;
 /// Pauses between operations are shortened to this.
 const SHORT_PAUSE: Duration = Duration::from_millis(5);
 /// Pauses that remain when only the operations of the anomaly are kept.
@@ -101,6 +102,7 @@ pub struct Search {
     pub best: Candidate,
     /// What all runs share.
     base: Test,
+    target: Properties,
     /// Whether the definition fixes the number of nodes.
     has_roles: bool,
     /// Whether a check of the definition has found the anomaly.
@@ -117,7 +119,7 @@ pub struct Search {
     /// Why the last run did not take place, if it failed.
     pub last_error: Option<HarnessError>,
     pub runs: u32,
-    /// The runs in virtual machines without the anomaly. They would be the same again.
+    /// The exact runs with files that ended without the anomaly. They would be the same again.
     failed: Vec<Candidate>,
     /// Parts of the recorded run that may suffice in a virtual machine or for a rule, the smallest first.
     recorded_parts: Vec<Candidate>,
@@ -137,7 +139,9 @@ impl Search {
     ) -> Result<Search, String> {
         let (report, anomaly) = first_anomaly(&analysis.reports)
             .ok_or_else(|| format!("its verdict is {}, so there is no anomaly to keep", analysis.verdict))?;
-        let time_budget = if test.spec.on.is_vm() { TIME_BUDGET_IN_MACHINE } else { TIME_BUDGET };
+        let target = test.spec.on.properties();
+        let time_budget = if target.cost == Cost::High { COSTLY_TIME_BUDGET } else { TIME_BUDGET };
+
         let whole = Candidate {
             seed: file.seed,
             nodes: file.nodes,
@@ -152,11 +156,13 @@ impl Search {
                 ..spec.clone().following(Operations::default(), Faults::Default)
             }
         };
+
         let only_check = file.application.checks.iter().find(|name| **name == report.checker).cloned();
         let recorded_parts = match &only_check {
             Some(_) => windows::around(&whole, report, history),
             None => found_anomaly::parts_of(&whole, report, &anomaly.name, history),
         };
+
         let test = test.checking_only(only_check);
         Ok(Search {
             recorded_parts,
@@ -166,6 +172,7 @@ impl Search {
             has_roles: !file.application.nodes.is_empty()
                 && !file.workload.starts_with(workloads::maelstrom::PREFIX),
             base: test.with(without_parts),
+            target,
             tries: limits.tries,
             limit: checkers::Budget::new(limits.time.unwrap_or(time_budget), 0).deadline,
             stop: limits.stop,
@@ -210,7 +217,7 @@ impl Search {
     /// Repeats the smallest run on a real cluster, where one run with the anomaly may have been luck. Returns how many of how many
     /// runs showed it; `None` for targets that repeat exactly.
     pub fn confirm(&mut self) -> Option<(usize, u32)> {
-        if self.base.spec.on.is_deterministic() || self.is_interrupted() {
+        if self.target.replays_exactly || self.is_interrupted() {
             return None;
         }
         self.limit += TIME_BUDGET;
@@ -223,7 +230,9 @@ impl Search {
         if self.is_interrupted() {
             return "interrupted before the anomaly occurred again, so there is no smaller run".to_owned();
         }
-        let may = if self.base.spec.on.is_vm() { "repeats it exactly" } else { "may still repeat it" };
+
+        // The history of a simulated run also depends on the version that has recorded it, but an enclosure includes that.
+        let may = if self.target.is_enclosed { "repeats it exactly" } else { "may still repeat it" };
         format!(
             "the operations and faults of this run did not lead to the anomaly again in {}; `tribunal replay` {may}",
             counted(self.runs, "run", "runs")
@@ -233,25 +242,34 @@ impl Search {
     /// Repeats the anomaly with the operations and faults of the recorded run.
     fn reproduce(&mut self) -> Option<FoundAnomaly> {
         let (whole, tries) = (self.best.clone(), self.tries);
-        if self.base.spec.on.is_vm() || self.is_rule {
-            self.tries = if self.base.spec.on.is_vm() { tries } else { Some(1) };
+
+        if self.is_costly() || self.is_rule {
+            self.tries = if self.is_costly() { tries } else { Some(1) };
             let first = self.reproduce_in_parts(whole.seed);
             self.tries = tries;
-            if first.is_some() || self.base.spec.on.is_vm() {
+
+            // Costly runs are not tried with as many seeds as follow.
+            if first.is_some() || self.is_costly() {
                 return first;
             }
         }
+
         self.tries = Some(FIRST_TRIES.max(tries.unwrap_or(0)));
         let first = self.accept(whole);
         self.tries = tries;
         first
     }
 
+    /// Returns whether a run takes so long that every one counts.
+    fn is_costly(&self) -> bool {
+        self.target.cost == Cost::High
+    }
+
     /// Repeats the anomaly with one of the parts of the recorded run that may suffice. Each part is tried with one seed before
     /// any is tried with another.
     fn reproduce_in_parts(&mut self, seed: u64) -> Option<FoundAnomaly> {
         let parts = std::mem::take(&mut self.recorded_parts);
-        let seeds = (0..FIRST_TRIES_IN_MACHINE).map(|number| seed.wrapping_add(number));
+        let seeds = (0..FIRST_TRIES_OF_PARTS).map(|number| seed.wrapping_add(number));
         let mut candidates =
             seeds.flat_map(|seed| parts.iter().map(move |part| Candidate { seed, ..part.clone() }));
         candidates.find_map(|candidate| self.accept(candidate))
@@ -259,7 +277,7 @@ impl Search {
 
     /// Leaves out parts until none can be left out any more.
     fn leave_out(&mut self, first: FoundAnomaly) {
-        if !self.base.spec.on.is_vm() {
+        if !self.is_costly() {
             self.leave_out_unrelated(first);
         }
         loop {
@@ -271,12 +289,14 @@ impl Search {
             if fewer != self.best {
                 self.accept(fewer);
             }
+
             let last = self.best.times().last().copied().unwrap_or(Time::ZERO);
             let time = Duration::from_millis(last.0 / 1_000_000 + 10);
             if time < self.best.time {
                 self.accept(Candidate { time, ..self.best.clone() });
             }
             self.shorten_pauses();
+
             if self.best.size() == before || self.is_over() {
                 return;
             }
@@ -361,18 +381,20 @@ impl Search {
 
     /// Makes a candidate the best one if its run shows the anomaly.
     fn accept(&mut self, candidate: Candidate) -> Option<FoundAnomaly> {
-        let tries = self.tries.unwrap_or_else(|| match self.base.spec.on {
-            Target::Sim(_) => (OPERATIONS_PER_CANDIDATE / (candidate.size().0 + 20)).max(1) as u32,
-            Target::Vm(_) => 1,
-            _ => DEFAULT_TRIES,
+        let tries = self.tries.unwrap_or_else(|| match self.target.cost {
+            Cost::Low => (OPERATIONS_PER_CANDIDATE / (candidate.size().0 + 20)).max(1) as u32,
+            Cost::RealTime => DEFAULT_TRIES,
+            Cost::High => 1,
         });
+
         let mut seeds = (0..tries).map(|number| candidate.seed.wrapping_add(u64::from(number)));
-        let (seed, found) = match self.base.spec.on.is_sim() {
+        let (seed, found) = match self.target.runs_without_files {
             true => self.simulate(&candidate, &seeds.collect::<Vec<_>>())?,
             false => {
                 seeds.find_map(|seed| Some((seed, self.try_out(Candidate { seed, ..candidate.clone() })?)))?
             }
         };
+
         self.best = Candidate { seed, ..candidate };
         (self.status)(&format!(
             "{} after {}",
@@ -413,6 +435,7 @@ impl Search {
         if !self.is_interrupted() {
             self.last_error = result.as_ref().err().cloned();
         }
+
         let result = result.ok();
         let found = result
             .as_ref()
@@ -422,7 +445,8 @@ impl Search {
         if let Some(RunResult { run_directory, .. }) = superseded {
             let _ = fs::remove_dir_all(&run_directory.path);
         }
-        if found.is_none() && self.base.spec.on.is_vm() {
+
+        if found.is_none() && self.target.replays_exactly {
             self.failed.push(candidate);
         }
         found

@@ -174,8 +174,7 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> Result<Shared, HarnessError> {
         let processors = thread::available_parallelism().map_or(1, usize::from);
-        // Tests in a simulator or a virtual machine of their own do not affect each other.
-        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.is_deterministic());
+        let is_isolated = self.specs.values().flatten().all(|spec| spec.on.properties().runs_in_parallel);
         let threads = limits.jobs.map_or(if is_isolated { processors } else { 1 }, usize::from);
 
         let begun = Instant::now();

@@ -12,9 +12,10 @@ use cluster::HarnessError;
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Runs a test in this process, if it is a simulated one. Its files are not read yet.
+/// Runs a test in this process, if its target can. Its files are not read yet.
 pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> {
-    let test = Test::from(spec.on.is_sim().then(|| spec.clone().with_files_read())?.ok()?);
+    let test =
+        Test::from(spec.on.properties().runs_without_files.then(|| spec.clone().with_files_read())?.ok()?);
     Executor::new(stop).preview(&test).map(|run| (test, run))
 }
 

@@ -2,11 +2,12 @@
 
 use super::results::{self, TestLine};
 use super::{Sweep, kept_runs};
+use crate::backends::Cost;
 use crate::explore::shrink::{Limits, Search};
 use crate::explore::{Conclusion, Listener};
 use crate::recorded::run::RecordedRun;
 use crate::run::Silent;
-use crate::spec::passwords;
+use crate::spec::{TestSpec, passwords};
 use crate::store::portable::{self, Portable};
 use cluster::HarnessError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +32,7 @@ pub struct Smallest {
 }
 
 impl Sweep {
-    /// Shrinks the first simulated run of each group until `stop` becomes true. `open` reads a run that the sweep has kept.
+    /// Shrinks the first cheap run of each group until `stop` becomes true. `open` reads a run that the sweep has kept.
     pub fn shrink(
         &self,
         results: &[TestLine],
@@ -39,9 +40,10 @@ impl Sweep {
         stop: &Arc<AtomicBool>,
         listener: &dyn Listener,
     ) -> Smallest {
-        let simulated =
-            self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(|spec| spec.on.is_sim()));
-        let simulated: BTreeSet<_> = simulated.map(|(words, _)| passwords::hide(words)).collect();
+        // With slower runs, a search would not get far in its time.
+        let is_cheap = |spec: &TestSpec| spec.on.properties().cost == Cost::Low;
+        let cheap = self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(is_cheap));
+        let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
 
         // A search that fails or panics must not cost the results of the sweep.
         let shrink = |path: &Path| {
@@ -49,7 +51,7 @@ impl Sweep {
         };
 
         let mut smallest = Smallest::default();
-        for (name, line) in first_anomalies(results, &simulated).into_iter().take(MAX_SHRUNK) {
+        for (name, line) in first_anomalies(results, &cheap).into_iter().take(MAX_SHRUNK) {
             if !stop.load(Ordering::Relaxed) {
                 listener.status(&format!("shrinking {name}"));
                 if let Some(found) = line.run.as_deref().and_then(shrink) {
@@ -90,8 +92,8 @@ fn first_anomalies<'r>(
         .into_iter()
         .filter(|(_, lines)| lines[0].conclusion() == Conclusion::Invalid);
     let first = groups.filter_map(|(name, lines)| {
-        let simulated = lines.into_iter().find(|line| among.contains(results::combination(&line.test)))?;
-        Some((name, simulated))
+        let first = lines.into_iter().find(|line| among.contains(results::combination(&line.test)))?;
+        Some((name, first))
     });
     first.collect()
 }

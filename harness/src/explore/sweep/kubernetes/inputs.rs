@@ -1,6 +1,7 @@
 //! What the tests of a sweep need in a pod: files, passwords, rights and memory.
 
 use super::pod;
+use crate::backends::Properties;
 use crate::explore::sweep::plan::Specs;
 use crate::spec::{Target, TestSpec, compose, passwords, programs, setup};
 use cluster::HarnessError;
@@ -24,9 +25,6 @@ const OF_IMAGE: [&str; 12] = [
     "/usr/local/bin",
     pod::DIRECTORY,
 ];
-
-/// The memory that a pod requests for a test, in MiB: in the simulator, with real processes, and in a virtual machine.
-const MEMORY_MIB: [u64; 3] = [256, 1024, 4096];
 
 /// What a pod may do. Each includes those before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,10 +94,7 @@ impl Inputs {
 
     fn add(&mut self, mut spec: TestSpec, store: &Path) -> Result<(), HarnessError> {
         let has_image = spec.on.engine().is_some_and(|engine| engine.image.is_some());
-        if has_image
-            || matches!(spec.on, Target::Docker(_) | Target::Ssh(_))
-            || compose::is_project(&spec.system)
-        {
+        if has_image || spec.on.properties().uses_infrastructure || compose::is_project(&spec.system) {
             let why = "pods have no container engine, and would share the hosts of --on ssh";
             return Err(HarnessError::new(
                 format!("test {} in pods with --on {}", spec.system, spec.on.name()),
@@ -115,6 +110,7 @@ impl Inputs {
                 "Let it read an environment variable, which --pod FILE sets from a Secret of yours.",
             ));
         }
+
         if let SystemSpec::Defined(definition) = setup::system(&spec)? {
             let failed =
                 |error| HarnessError { doing: format!("send the files of {} to pods", spec.system), ..error };
@@ -122,6 +118,7 @@ impl Inputs {
             self.directories.extend(files.iter().filter_map(|file| Some(file.parent()?.to_owned())));
             self.files.extend(files);
         }
+
         // A link to a file leads to where its directory is sent.
         let system = systems::names_file(&spec.system).then(|| PathBuf::from(&spec.system));
         for file in spec.files().into_iter().map(|(file, _)| file.clone()).chain(system) {
@@ -133,6 +130,7 @@ impl Inputs {
                 self.files.insert(real);
             }
         }
+
         for (variable, password) in passwords::variables(&spec) {
             if *self.passwords.entry(variable.clone()).or_insert_with(|| password.clone()) != password {
                 let why = format!("its tests have different passwords, but a pod has only one {variable}");
@@ -140,13 +138,53 @@ impl Inputs {
                     .advise("Split it into a suite for each."));
             }
         }
-        self.rights = self.rights.max(match (programs::is_program(&spec.system), &spec.on) {
-            (true, Target::Sim(_) | Target::Auto) => Rights::Tracing,
-            (_, Target::Netns | Target::Auto) => Rights::Namespaces,
-            _ => Rights::None,
-        });
-        let kind = if spec.on.is_vm() { 2 } else { usize::from(!spec.on.is_sim()) };
-        self.memory_mib = self.memory_mib.max(MEMORY_MIB[kind]);
+
+        self.rights = self.rights.max(rights(&spec));
+        self.memory_mib = self.memory_mib.max(memory_mib(spec.on.properties()));
         Ok(())
+    }
+}
+
+/// Returns what a pod must be allowed to do for a test.
+fn rights(spec: &TestSpec) -> Rights {
+    // The pod chooses the target then, and gets the rights for the best one.
+    let is_open = spec.on == Target::Auto;
+    let Properties { is_simulated, needs_namespaces, .. } = spec.on.properties();
+
+    if programs::is_program(&spec.system) && (is_simulated || is_open) {
+        Rights::Tracing
+    } else if needs_namespaces || is_open {
+        Rights::Namespaces
+    } else {
+        Rights::None
+    }
+}
+
+/// Returns the memory that a pod requests for a test on such a target, in MiB.
+fn memory_mib(target: Properties) -> u64 {
+    match target {
+        Properties { is_enclosed: true, .. } => 4096,
+        Properties { is_simulated: true, .. } => 256,
+        _ => 1024,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::spec_of_words;
+
+    #[test]
+    fn a_pod_gets_only_the_rights_and_the_memory_that_its_target_needs() {
+        for (target, expected) in [
+            ("sim", (Rights::None, 256)),
+            ("local", (Rights::None, 1024)),
+            ("netns", (Rights::Namespaces, 1024)),
+            ("auto", (Rights::Namespaces, 1024)),
+            ("vm", (Rights::None, 4096)),
+        ] {
+            let spec = spec_of_words(&["raft", "--on", target]);
+            assert_eq!((rights(&spec), memory_mib(spec.on.properties())), expected, "{target}");
+        }
     }
 }
