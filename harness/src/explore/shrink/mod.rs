@@ -231,7 +231,7 @@ impl Search {
             return "interrupted before the anomaly occurred again, so there is no smaller run".to_owned();
         }
 
-        // The history of a simulated run also depends on the version that has recorded it, but an enclosure includes that.
+        // Only an enclosure records the programs of its run, too.
         let may = if self.target.is_enclosed { "repeats it exactly" } else { "may still repeat it" };
         format!(
             "the operations and faults of this run did not lead to the anomaly again in {}; `tribunal replay` {may}",
@@ -248,7 +248,7 @@ impl Search {
             let first = self.reproduce_in_parts(whole.seed);
             self.tries = tries;
 
-            // Costly runs are not tried with as many seeds as follow.
+            // A costly run cannot afford the many seeds below.
             if first.is_some() || self.is_costly() {
                 return first;
             }
