@@ -19,7 +19,6 @@
 //! tribunal-history = { path = "tribunal/history", default-features = false }
 //! ```
 
-mod deprecated;
 #[cfg(feature = "formats")]
 pub mod formats;
 pub mod jsonl;
@@ -34,11 +33,12 @@ mod rng;
 pub mod text;
 pub mod typed;
 
-pub use deprecated::*;
 #[cfg(feature = "formats")]
 pub use formats::Naming;
 pub use model::awaited_event::AwaitedEvent;
 pub use model::call::{Call, CallKind, Mop};
+pub use model::compat::renamed::*;
+pub use model::compat::{own, own_fault};
 pub use model::event::{Event, InvariantViolation, Phase, Stamp, TimedEvent};
 pub use model::fault::{
     DiskFault, Evidence, Fault, FileCorruption, Injection, Link, LinkFault, Pressure, Unsynced,
@@ -47,12 +47,13 @@ pub use model::fault_kind::FaultKind;
 pub use model::history::{Digest, History, Malformed, Op};
 pub use model::id_info::{ClientProcesses, IdInfo};
 pub use model::ids::{CallId, Key, NodeId, ProcessId, Value};
+#[doc(hidden)]
+pub use model::internal;
 pub use model::members::{Membership, MembershipChange};
 pub use model::message_kind::MessageKind;
 pub use model::outcome::{FailReason, MopResult, Outcome, Reply, UnknownReason};
 pub use model::sequence::Sequence;
 pub use model::time::Time;
-pub use model::{own, own_fault};
 pub use naming::EventNumber;
 pub use operation::{MalformedOperation, Operation};
 pub use quantile::quantile;

@@ -3,9 +3,8 @@
 use crate::Anomaly;
 use crate::explanation::phrase;
 use crate::explanation::picture::{LETTER, LINE, begin, escaped, fitted, folded, write_lines};
-use history::{
-    Call, Event, EventNumber, Fault, FaultKind, History, Injection, Op, Outcome, ProcessId, Reply,
-};
+use history::internal::Kind;
+use history::{Call, Event, EventNumber, Fault, History, Injection, Op, Outcome, ProcessId, Reply};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -192,7 +191,7 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     let events = || drawn.iter().chain(named).copied();
     let last = named.iter().copied().max().or_else(|| events().max());
     let (Some(first), Some(last)) = (events().min(), last) else { return Vec::new() };
-    let mut force: BTreeMap<FaultKind, String> = BTreeMap::new();
+    let mut force: BTreeMap<Kind, String> = BTreeMap::new();
     let mut lines = Vec::new();
     for (index, entry) in history.entries().iter().enumerate().take(last + 1) {
         let Event::Injected { fault, result } = &entry.event else { continue };
@@ -203,9 +202,9 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
         if index >= first {
             lines.push(line);
         } else if fault.is_repair() {
-            force.remove(&fault.kind());
+            force.remove(&Kind::of(fault));
         } else {
-            force.insert(fault.kind(), line);
+            force.insert(Kind::of(fault), line);
         }
     }
     let mut lines: Vec<String> = force.into_values().chain(lines).collect();

@@ -6,7 +6,8 @@
 
 use crate::run::faults::fault_spans;
 use crate::{Budget, Checker, Report};
-use history::{CallKind, Event, Fault, FaultKind, History, Injection, Op, Outcome, Phase, Time};
+use history::internal::{CallName, Kind};
+use history::{Event, Fault, History, Injection, Op, Outcome, Phase, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -124,11 +125,11 @@ impl<'h> MeasuredRun<'h> {
     }
 
     /// Returns the latencies of successful calls by kind of call, ascending.
-    fn latencies(&self) -> BTreeMap<CallKind, Vec<Duration>> {
-        let mut latencies: BTreeMap<CallKind, Vec<Duration>> = BTreeMap::new();
+    fn latencies(&self) -> BTreeMap<CallName, Vec<Duration>> {
+        let mut latencies: BTreeMap<CallName, Vec<Duration>> = BTreeMap::new();
         for (op, completed) in self.successes() {
             let latency = self.time(completed).since(self.time(op.invoked));
-            latencies.entry(op.call.kind()).or_default().push(latency);
+            latencies.entry(CallName::of(op.call)).or_default().push(latency);
         }
         latencies.values_mut().for_each(|latencies| latencies.sort_unstable());
         latencies
@@ -184,14 +185,11 @@ fn measure_outcomes(report: Report, record: &MeasuredRun<'_>) -> Report {
 }
 
 fn measure_recoveries(mut report: Report, record: &MeasuredRun<'_>) -> Report {
-    let mut recoveries: BTreeMap<(FaultKind, &str, bool), Vec<Option<Duration>>> = BTreeMap::new();
+    let mut recoveries: BTreeMap<(Kind, bool), Vec<Option<Duration>>> = BTreeMap::new();
     for (change, recovery) in record.changes.iter().zip(record.recoveries()) {
-        recoveries
-            .entry((change.fault.kind(), change.fault.label(), change.fault.is_repair()))
-            .or_default()
-            .push(recovery);
+        recoveries.entry((Kind::of(change.fault), change.fault.is_repair())).or_default().push(recovery);
     }
-    for ((_, kind, repair), recoveries) in &recoveries {
+    for ((kind, repair), recoveries) in &recoveries {
         let name = format!("recovery after {}{kind}", if *repair { "repair of " } else { "" });
         report = report.measure(&name, format_recoveries(recoveries));
     }

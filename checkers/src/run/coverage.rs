@@ -17,6 +17,7 @@
 use crate::run::faults::{FaultSpan, expected_exits, fault_spans};
 use crate::run::quiet_failures;
 use crate::{Budget, Checker, Report};
+use history::internal::{CallName, Kind};
 use history::{Call, CallKind, Event, Fault, FaultKind, History, Injection, NodeId, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,9 +67,9 @@ struct Summary {
     /// For each key of the final phase, whether an operation on it succeeded there.
     final_keys: BTreeMap<history::Key, bool>,
     /// The number of faults by kind: installed, skipped, doubtful.
-    faults: BTreeMap<FaultKind, [usize; 3]>,
+    faults: BTreeMap<Kind, [usize; 3]>,
     /// The last reason why a fault of the kind was skipped or doubtful.
-    reasons: BTreeMap<FaultKind, String>,
+    reasons: BTreeMap<Kind, String>,
     nodes: BTreeSet<NodeId>,
     /// The nodes that exited unexpectedly and were not started again, with the kind of fault that must be repaired to
     /// start them.
@@ -146,17 +147,21 @@ impl Summary {
             self.nodes.extend(join);
             self.nodes.retain(|node| !leave.contains(node));
         }
-        if !fault.is_repair() && fault.as_own().is_none() {
+
+        // The faults of the user have a checker of their own.
+        let kind = Kind::of(fault);
+        if !fault.is_repair() && !kind.is_own() {
             let place = match result {
                 Injection::Installed(_) => 0,
                 Injection::Skipped(_) => 1,
                 Injection::Doubtful(_) => 2,
             };
-            self.faults.entry(fault.kind()).or_default()[place] += 1;
+            self.faults.entry(kind.clone()).or_default()[place] += 1;
             if !made {
-                self.reasons.insert(fault.kind(), result.to_string());
+                self.reasons.insert(kind, result.to_string());
             }
         }
+
         match fault {
             Fault::Start { nodes } if made => self.exited.retain(|node, _| !nodes.contains(node)),
             // These repairs start every node that is down.
@@ -214,11 +219,10 @@ impl Coverage {
     }
 
     fn check_faults(&self, summary: &Summary, unknown_reasons: &mut Vec<String>) {
-        for kind in
-            self.planned.iter().filter(|kind| summary.faults.get(kind).is_none_or(|made| made[0] == 0))
-        {
+        let planned = self.planned.iter().copied().map(Kind::Basic);
+        for kind in planned.filter(|kind| summary.faults.get(kind).is_none_or(|made| made[0] == 0)) {
             let never = "it was never attempted; a longer --time-limit leaves time for more faults";
-            let why = summary.reasons.get(kind).map_or(never.to_owned(), |why| {
+            let why = summary.reasons.get(&kind).map_or(never.to_owned(), |why| {
                 format!(
                     "{why}; aim it at other nodes or moments, or choose the faults without it with --nemesis"
                 )
@@ -279,7 +283,7 @@ impl Checker for EachSucceeds {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let name = |call: &Call| call.own_text().map(|(name, _)| name);
+        let name = |call: &Call| if let CallName::Own(name) = CallName::of(call) { Some(name) } else { None };
         let mut successes: BTreeMap<String, usize> = self.0.iter().map(|name| (name.clone(), 0)).collect();
         for name in history.ops().filter(|op| op.outcome.is_ok()).filter_map(|op| name(op.call)) {
             *successes.entry(name).or_default() += 1;

@@ -6,7 +6,8 @@
 //! identifier are counted together.
 
 use crate::{Budget, Checker, Report};
-use history::{CallKind, EventNumber, FailReason, History, Op, Outcome, UnknownReason};
+use history::internal::CallName;
+use history::{EventNumber, FailReason, History, Op, Outcome, UnknownReason};
 use std::collections::BTreeMap;
 
 /// Counts the errors that the client did not recognise, by kind of call and message. Never returns invalid.
@@ -25,13 +26,14 @@ impl Checker for Errors {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let (mut calls, mut all) = (0, 0);
-        let mut groups: BTreeMap<(CallKind, &str, String), (usize, usize)> = BTreeMap::new();
+        let mut groups: BTreeMap<(CallName, &str, String), (usize, usize)> = BTreeMap::new();
         for op in history.ops() {
             calls += 1;
             let Some((outcome, error)) = unrecognised(&op) else { continue };
             all += 1;
             let first = op.completed.unwrap_or(op.invoked);
-            groups.entry((op.call.kind(), outcome, without_numbers(error))).or_insert((0, first)).0 += 1;
+            groups.entry((CallName::of(op.call), outcome, without_numbers(error))).or_insert((0, first)).0 +=
+                1;
         }
         let report = match (calls, all) {
             (0, _) => Report::unknown(
@@ -50,7 +52,7 @@ impl Checker for Errors {
         let report = report.measure("kinds of errors", groups.len());
         groups.iter().take(MAX_GROUPS).fold(report, |report, ((kind, outcome, error), (count, first))| {
             report.measure(
-                &format!("{} {outcome}: {error}", kind.name()),
+                &format!("{kind} {outcome}: {error}"),
                 format!("{count} ×, first at event {}", EventNumber(*first)),
             )
         })

@@ -5,6 +5,7 @@
 //! the order of the results does not matter: a fault is ended by a repair or a replacement that was *requested* after
 //! it, and only for the nodes and links that this names.
 
+use history::internal::Kind;
 use history::{DiskFault, Event, Fault, FaultKind, History, Injection, Link, NodeId, Pressure, Time};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -73,7 +74,7 @@ pub(crate) fn fault_requests(history: &History) -> Vec<FaultSpan<'_>> {
             }
             Event::Injected { fault, result } => {
                 // A fault of the user is skipped at once, while an equal one is still in progress.
-                let is_last = fault.as_own().is_some() && matches!(**result, Injection::Skipped(_));
+                let is_last = Kind::of(fault).is_own() && matches!(**result, Injection::Skipped(_));
                 let (result, is_equal) =
                     (Some((index, result.as_ref())), |at: &usize| orders[*at].fault == fault.as_ref());
                 match if is_last { open.iter().rposition(is_equal) } else { open.iter().position(is_equal) } {
@@ -115,15 +116,17 @@ pub(crate) enum ExitCause {
 pub(crate) fn expected_exits(fault: &Fault) -> Option<(ExitCause, &[NodeId])> {
     match fault {
         Fault::Sicken { nodes, illness } if illness.is_failure() => Some((ExitCause::FailingDisk, nodes)),
-        Fault::Damage { nodes, .. } if fault.as_own().is_none() => Some((ExitCause::CorruptedData, nodes)),
+        Fault::Damage { nodes, .. } if Kind::of(fault) == FaultKind::Damage => {
+            Some((ExitCause::CorruptedData, nodes))
+        }
         Fault::Press { nodes, pressure: Pressure::Memory { .. } } => Some((ExitCause::MemoryLimit, nodes)),
         _ => None,
     }
 }
 
 /// Whether a fault of this kind stops nodes. Starting a node ends both kinds.
-fn stops_nodes(kind: FaultKind) -> bool {
-    matches!(kind, FaultKind::Kill | FaultKind::Crash)
+fn stops_nodes(kind: &Kind) -> bool {
+    matches!(kind, Kind::Basic(FaultKind::Kill | FaultKind::Crash))
 }
 
 impl<'h> FaultSpan<'h> {
@@ -173,26 +176,23 @@ impl<'h> FaultSpan<'h> {
             }
             Injection::Doubtful(_) => false,
         };
-        let kind = self.fault.kind();
-        let (matters, everywhere) = match later.fault {
-            // A fault of the user has its own repair.
-            Fault::Repair { .. } if self.fault.as_own().is_some() => (false, false),
-            Fault::Repair { kind: repaired } => {
-                (*repaired == kind || stops_nodes(*repaired) && stops_nodes(kind), true)
-            }
-            own if own.as_own().is_some() => (*own == self.fault.repair(), true),
-            Fault::Members { .. } if kind == FaultKind::Members => (true, true),
+
+        let kind = Kind::of(self.fault);
+        let (matters, everywhere) = match (Kind::repaired_by(later.fault), later.fault) {
+            (Some(repaired), _) => (repaired == kind || stops_nodes(&repaired) && stops_nodes(&kind), true),
+            (_, Fault::Members { .. }) if kind == FaultKind::Members => (true, true),
             // A node that joins is started.
-            Fault::Start { .. } | Fault::Members { .. } => (stops_nodes(kind), false),
-            Fault::Resume { .. } => (kind == FaultKind::Pause, false),
-            Fault::Skew { .. } | Fault::Sicken { .. } | Fault::Press { .. } | Fault::Impair { .. } => {
-                (later.fault.kind() == kind, false)
+            (_, Fault::Start { .. } | Fault::Members { .. }) => (stops_nodes(&kind), false),
+            (_, Fault::Resume { .. }) => (kind == FaultKind::Pause, false),
+            (_, Fault::Skew { .. } | Fault::Sicken { .. } | Fault::Press { .. } | Fault::Impair { .. }) => {
+                (kind == later.fault.kind(), false)
             }
             _ => (false, false),
         };
         if !done || !matters {
             return None;
         }
+
         let repaired_parts: BTreeSet<Link> = match later.fault {
             Fault::Members { join, .. } => join.iter().copied().map(self_link).collect(),
             other => parts(other),

@@ -5,7 +5,8 @@
 
 use super::coverage::commonest_failure;
 use super::quiet_failures::is_unanswered;
-use history::{Call, History, Op};
+use history::internal::CallName;
+use history::{History, Op};
 use std::collections::BTreeMap;
 
 /// A kind with fewer successes than this was hardly tested, if they are less than a twentieth of its operations.
@@ -21,32 +22,28 @@ struct Count {
     answered: usize,
 }
 
-fn kind_of(call: &Call) -> String {
-    call.own_text().map_or_else(|| call.kind().to_string(), |(name, _)| name)
-}
-
 /// Returns why a valid verdict would mean little, if a kind of operation succeeded, but hardly ever.
 #[doc(hidden)]
 pub fn hardly_succeeded(history: &History) -> Option<String> {
-    let mut counts: BTreeMap<(String, bool), Count> = BTreeMap::new();
+    let mut counts: BTreeMap<CallName, Count> = BTreeMap::new();
     for Op { call, outcome, .. } in history.ops() {
-        let count = counts.entry((kind_of(call), call.own_text().is_some())).or_default();
+        let count = counts.entry(CallName::of(call)).or_default();
         count.all += 1;
         count.ok += usize::from(outcome.is_ok());
         count.answered += usize::from(!outcome.is_unknown() && !is_unanswered(outcome));
     }
 
-    let ((kind, _), Count { all, ok, .. }) = counts.into_iter().find(|((_, is_own), count)| {
+    let (kind, Count { all, ok, .. }) = counts.into_iter().find(|(name, count)| {
         let Count { all, ok, answered } = *count;
         // Built-in workloads provoke rejections, as of a compare-and-set, and their checkers learn from these too.
-        let is_rare = if *is_own {
+        let is_rare = if matches!(name, CallName::Own(_)) {
             (ok < FEW && 20 * ok < all) || (ok < MANY && 10 * answered < all)
         } else {
             answered < FEW && 20 * answered < all
         };
         ok > 0 && is_rare
     })?;
-    let failure = commonest_failure(history, |call| kind_of(call) == kind).unwrap_or_default();
+    let failure = commonest_failure(history, |call| CallName::of(call) == kind).unwrap_or_default();
     Some(format!(
         "only {ok} of {all} {kind} operations succeeded ({failure}: see the nodes' logs; if faults are the cause, choose fewer \
          with --nemesis, or raise --time-limit)"

@@ -4,7 +4,8 @@
 //! invalid then, although its description says unknown; this one returns unknown.
 
 use crate::{Budget, Checker, Report};
-use history::{CallKind, History};
+use history::History;
+use history::internal::CallName;
 use std::collections::BTreeMap;
 
 /// Counts calls by kind and outcome. Returns unknown if some kind of call never succeeded, and never invalid.
@@ -24,17 +25,17 @@ impl Checker for Stats {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let mut counts: BTreeMap<CallKind, Count> = BTreeMap::new();
+        let mut counts: BTreeMap<CallName, Count> = BTreeMap::new();
         for op in history.ops() {
-            let count = counts.entry(op.call.kind()).or_default();
+            let count = counts.entry(CallName::of(op.call)).or_default();
             match op.outcome {
                 outcome if outcome.is_ok() => count.ok += 1,
                 outcome if outcome.is_fail() => count.fail += 1,
                 _ => count.unknown += 1,
             }
         }
-        let never = counts.iter().filter(|(_, count)| count.ok == 0).map(|(kind, _)| kind.name());
-        let never: Vec<&str> = never.collect();
+        let never = counts.iter().filter(|(_, count)| count.ok == 0).map(|(kind, _)| kind.to_string());
+        let never: Vec<String> = never.collect();
         let calls: usize = counts.values().map(|count| count.ok + count.fail + count.unknown).sum();
         let report = match (calls, never.is_empty()) {
             (0, _) => Report::unknown(
@@ -50,7 +51,7 @@ impl Checker for Stats {
             }
         };
         counts.iter().fold(report, |report, (kind, Count { ok, fail, unknown })| {
-            report.measure(kind.name(), format!("{ok} ok, {fail} fail, {unknown} unknown"))
+            report.measure(&kind.to_string(), format!("{ok} ok, {fail} fail, {unknown} unknown"))
         })
     }
 }

@@ -1,6 +1,8 @@
 //! Writes histories as Jepsen EDN, for its checkers and other tools that read it.
 
+use crate::internal::CallName;
 use crate::{Call, Event, Mop, MopResult, Outcome, ProcessId, Reply, Stamp, TimedEvent, Value};
+use serde_json::Value as Json;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 use std::io::{self, Write};
@@ -49,13 +51,13 @@ impl<W: Write> Edn<W> {
                 };
                 (process.0.to_string(), kind, function(&call), value)
             }
-            other => (":nemesis".to_owned(), "info", "event", quoted(other)),
+            other => (":nemesis".to_owned(), "info", ":event".to_owned(), quoted(other)),
         };
         let (index, time) = (self.index, entry.time.0);
         self.line.clear();
         let _ = writeln!(
             self.line,
-            "{{:index {index}, :type :{kind}, :process {process}, :time {time}, :f :{f}, :value {value}}}"
+            "{{:index {index}, :type :{kind}, :process {process}, :time {time}, :f {f}, :value {value}}}"
         );
         self.index += 1;
         self.sink.write_all(self.line.as_bytes())
@@ -76,17 +78,24 @@ fn stamped(stamp: Stamp) -> String {
     format!("{start}, :commit-ts {}", stamp.commit)
 }
 
-fn function(call: &Call) -> &'static str {
-    match call {
-        Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => "read",
-        Call::Increment { .. } => "add",
-        Call::NextId { .. } => "generate",
-        Call::Assign { shared: true, .. } => "subscribe",
-        other => other.kind().name(),
+fn function(call: &Call) -> String {
+    match (CallName::of(call), call) {
+        (CallName::Own(name), _) => keyword(&name),
+        (_, Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances) => {
+            ":read".to_owned()
+        }
+        (_, Call::Increment { .. }) => ":add".to_owned(),
+        (_, Call::NextId { .. }) => ":generate".to_owned(),
+        (_, Call::Assign { shared: true, .. }) => ":subscribe".to_owned(),
+        (CallName::Basic(kind), _) => format!(":{kind}"),
     }
 }
 
 fn argument(call: &Call) -> String {
+    if let Some(own) = call.as_own() {
+        return of_json(&own.arguments);
+    }
+
     match call {
         Call::Write { key, value }
         | Call::Add { key, value }
@@ -118,6 +127,10 @@ fn argument(call: &Call) -> String {
 }
 
 fn result_value(call: &Call, reply: &Reply) -> String {
+    if let Some(result) = reply.as_own() {
+        return of_json(&result);
+    }
+
     let value = match reply {
         Reply::Done => return argument(call),
         Reply::Txn(results) => {
@@ -179,6 +192,26 @@ fn mop(mop: &Mop, result: Option<&MopResult>) -> String {
     }
 }
 
+/// Returns the arguments or the result of an operation of the user.
+fn of_json(json: &Json) -> String {
+    match json {
+        Json::Null => "nil".to_owned(),
+        Json::Array(items) => format!("[{}]", joined(items, of_json)),
+        Json::Object(fields) => {
+            let fields = fields.iter().map(|(name, value)| format!("{} {}", keyword(name), of_json(value)));
+            format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))
+        }
+        Json::Bool(_) | Json::Number(_) | Json::String(_) => json.to_string(),
+    }
+}
+
+/// Returns a name as a keyword, or as a string if no keyword can have its characters.
+fn keyword(name: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_?!".contains(c);
+    let is_keyword = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.chars().all(is_plain);
+    if is_keyword { format!(":{name}") } else { quoted(name) }
+}
+
 /// Returns a text as a string. JSON's escape sequences are valid in EDN, too; those of Rust are not.
 fn quoted(text: impl Display) -> String {
     serde_json::to_string(&text.to_string()).expect("a text is always writable as JSON")
@@ -190,4 +223,33 @@ fn value_or_nil(value: Option<Value>) -> String {
 
 fn joined<T, D: Display>(items: &[T], show: impl Fn(&T) -> D) -> String {
     items.iter().map(|item| show(item).to_string()).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{NodeId, Time, UnknownReason};
+    use serde_json::json;
+
+    #[test]
+    fn an_operation_of_the_user_has_its_name_arguments_and_result() {
+        let (process, node) = (ProcessId(0), NodeId(1));
+        let buy = Call::own("buy", &json!({"row 2": [null, 1.5], "seat": "A\"7"}));
+        let events = [
+            Event::Invoke { process, node, call: buy },
+            Event::Complete { process, outcome: Outcome::Ok(Reply::own(&json!({"sold": true}))) },
+            Event::Invoke { process, node, call: Call::own("list all", &json!({})) },
+            Event::Complete { process, outcome: Outcome::Unknown(UnknownReason::Timeout) },
+        ];
+
+        let mut edn = Edn::new(Vec::new());
+        events.into_iter().for_each(|event| edn.add(&TimedEvent { time: Time(1), event }).unwrap());
+        let written = String::from_utf8(edn.finish().unwrap()).unwrap();
+
+        let ends: Vec<&str> = written.lines().map(|line| line.split_once(":time 1, ").unwrap().1).collect();
+        assert_eq!(ends[0], r#":f :buy, :value {"row 2" [nil 1.5], :seat "A\"7"}}"#);
+        assert_eq!(ends[1], ":f :buy, :value {:sold true}}");
+        assert_eq!(ends[2], r#":f "list all", :value {}}"#);
+        assert!(ends[3].starts_with(r#":f "list all", :value {}, :error "#), "{}", ends[3]);
+    }
 }

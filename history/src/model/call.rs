@@ -158,7 +158,7 @@ pub enum Call {
     /// the client's consumer group committed last.
     ///
     /// This variant also carries the operations that a user defines ([`Call::own`]).
-    #[serde(alias = "own", deserialize_with = "super::own::read_call")]
+    #[serde(alias = "own", deserialize_with = "super::compat::own::read_call")]
     Assign {
         /// The keys of the logs.
         keys: Vec<Key>,

@@ -17,7 +17,7 @@ pub enum Event {
         /// The node that the client contacts first.
         node: NodeId,
         /// What the client requests, with all arguments.
-        #[serde(serialize_with = "super::own::write_call")]
+        #[serde(serialize_with = "super::compat::own::write_call")]
         call: Call,
     },
     /// The system reported when the open call of a client took effect. Recorded before the call completes.
@@ -32,7 +32,7 @@ pub enum Event {
         /// The client that made the call.
         process: ProcessId,
         /// Whether the call took effect, failed or may have taken effect, with its result.
-        #[serde(serialize_with = "super::own::write_outcome")]
+        #[serde(serialize_with = "super::compat::own::write_outcome")]
         outcome: Outcome,
     },
     /// An event happened for which a fault waited, such as a new leader. Recorded before the fault.
@@ -43,11 +43,11 @@ pub enum Event {
         node: NodeId,
     },
     /// A fault is about to be injected or repaired; the [`Fault`] says which. Recorded before anything is changed.
-    Inject(#[serde(serialize_with = "super::own_fault::write_fault")] Box<Fault>),
+    Inject(#[serde(serialize_with = "super::compat::own_fault::write_fault")] Box<Fault>),
     /// An attempt to inject or repair a fault has ended.
     Injected {
         /// The fault or repair, equal to that in the event recorded before the attempt.
-        #[serde(serialize_with = "super::own_fault::write_fault")]
+        #[serde(serialize_with = "super::compat::own_fault::write_fault")]
         fault: Box<Fault>,
         /// Whether the fault took effect, with the evidence or the reason.
         result: Box<Injection>,

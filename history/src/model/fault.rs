@@ -1,5 +1,6 @@
 //! Faults, and the evidence that they took effect.
 
+use crate::internal::{End, Kind};
 use crate::{FaultKind, MessageKind, NodeId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -211,8 +212,8 @@ pub enum Fault {
     },
     /// Corrupts the data of these nodes: each is killed, its files are changed, and it is started again.
     ///
-    /// This variant also carries the faults that a user defines ([`Fault::own`]).
-    #[serde(alias = "own", deserialize_with = "super::own_fault::read")]
+    /// This variant also carries the faults that a user defines, and newer faults of Tribunal ([`Fault::as_own`]).
+    #[serde(alias = "own", alias = "named", deserialize_with = "super::compat::own_fault::read")]
     Damage {
         /// The affected nodes.
         nodes: Vec<NodeId>,
@@ -281,7 +282,7 @@ impl Fault {
     pub fn victims(&self) -> Vec<NodeId> {
         let mut victims = match self {
             Fault::Cut { links, .. } | Fault::Impair { links, .. } => {
-                links.iter().flat_map(|link| [link.from, link.to]).collect()
+                links.iter().flat_map(Link::ends).filter_map(End::node).collect()
             }
             Fault::Kill { nodes }
             | Fault::Terminate { nodes }
@@ -296,7 +297,6 @@ impl Fault {
             Fault::Members { join, leave } => [join.as_slice(), leave].concat(),
             Fault::Repair { .. } => Vec::new(),
         };
-        victims.retain(|node| *node != NodeId::CLIENTS);
         victims.sort_unstable();
         victims.dedup();
         victims
@@ -304,8 +304,7 @@ impl Fault {
 
     /// Whether this undoes faults instead of injecting one.
     pub fn is_repair(&self) -> bool {
-        matches!(self, Fault::Start { .. } | Fault::Resume { .. } | Fault::Repair { .. })
-            || self.as_own().is_some_and(|own| own.repair)
+        matches!(self, Fault::Start { .. } | Fault::Resume { .. }) || Kind::repaired_by(self).is_some()
     }
 }
 
@@ -432,9 +431,8 @@ impl fmt::Display for Fault {
             }
             Fault::Sicken { nodes, illness } => write!(f, "disk fault on {}: {illness}", names(nodes)),
             Fault::Press { nodes, pressure } => write!(f, "pressure on {}: {pressure}", names(nodes)),
-            Fault::Damage { nodes, damage } => match self.as_own() {
-                Some(own) if own.repair => write!(f, "repair {}", own.name),
-                Some(own) => write!(f, "{} {}", own.name, names(nodes)),
+            Fault::Damage { nodes, damage } => match self.unpacked() {
+                Some(other) => other.fmt(f),
                 None => write!(f, "damage {}: {damage}", names(nodes)),
             },
             Fault::Members { join, leave } => {

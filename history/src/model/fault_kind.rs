@@ -39,7 +39,7 @@ struct Row {
     disables_processes: bool,
 }
 
-/// All kinds, in display order.
+/// All kinds, in the order of their declaration, which is also the display order.
 const TABLE: [Row; 10] = [
     row(
         FaultKind::Partition,
@@ -99,8 +99,8 @@ impl FaultKind {
         all
     };
 
-    fn row(self) -> &'static Row {
-        TABLE.iter().find(|row| row.kind == self).expect("the table has every kind")
+    const fn row(self) -> &'static Row {
+        &TABLE[self as usize]
     }
 
     /// Whether a correct system survives faults of this kind, so that a violation is a bug of the system. Other kinds
@@ -121,12 +121,12 @@ impl FaultKind {
     }
 
     /// Returns the name of this kind on the command line.
-    pub fn name(self) -> &'static str {
+    pub const fn name(self) -> &'static str {
         self.row().name
     }
 
     /// Returns the description of this kind in `tribunal list nemeses`.
-    pub fn about(self) -> &'static str {
+    pub const fn about(self) -> &'static str {
         self.row().about
     }
 }

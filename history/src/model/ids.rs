@@ -1,5 +1,6 @@
 //! Identifiers. Each is displayed in a short form such as `n1`.
 
+use crate::internal::End;
 use crate::naming::write_name;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -43,9 +44,6 @@ pub struct Key(pub u64);
 pub struct Value(pub i64);
 
 impl NodeId {
-    /// All clients together, as one end of a [`Link`](crate::Link) that is cut. It is no node.
-    pub const CLIENTS: NodeId = NodeId(u16::MAX);
-
     /// Returns the nodes of a cluster of `count` nodes: `n1`, `n2`, ….
     pub fn all(count: u16) -> Vec<NodeId> {
         (1..=count).map(NodeId).collect()
@@ -60,8 +58,8 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == NodeId::CLIENTS {
-            return f.write_str("clients");
+        if End::from(*self) == End::Clients {
+            return f.write_str(End::CLIENTS);
         }
         write_name(f, |names| names.node(*self)).unwrap_or_else(|| write!(f, "n{}", self.0))
     }
@@ -89,7 +87,7 @@ impl FromStr for NodeId {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
         let number = text.strip_prefix('n').and_then(|digits| digits.parse().ok()).filter(|n| *n > 0);
-        let node = number.map(NodeId).or((text == "clients").then_some(NodeId::CLIENTS));
+        let node = number.map(NodeId).or((text == End::CLIENTS).then_some(End::Clients.into()));
         node.ok_or_else(|| format!("{text:?} is not a node: nodes are n1, n2, …"))
     }
 }

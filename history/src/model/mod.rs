@@ -2,16 +2,16 @@
 
 pub(crate) mod awaited_event;
 pub(crate) mod call;
+pub(crate) mod compat;
 pub(crate) mod event;
 pub(crate) mod fault;
 pub(crate) mod fault_kind;
 pub(crate) mod history;
 pub(crate) mod id_info;
 pub(crate) mod ids;
+pub mod internal;
 pub(crate) mod members;
 pub(crate) mod message_kind;
 pub(crate) mod outcome;
-pub mod own;
-pub mod own_fault;
 pub(crate) mod sequence;
 pub(crate) mod time;

@@ -45,7 +45,7 @@ pub enum Reply {
     /// The changes of a watched register: the revision and the new value of each.
     ///
     /// This variant also carries the results of operations that a user defines ([`Reply::own`]).
-    #[serde(alias = "own", deserialize_with = "super::own::read_reply")]
+    #[serde(alias = "own", deserialize_with = "super::compat::own::read_reply")]
     Changes(Vec<(u64, Value)>),
     /// The result of each micro-operation, in order.
     Txn(Vec<MopResult>),

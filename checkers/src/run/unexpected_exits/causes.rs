@@ -8,6 +8,7 @@
 //! * A memory limit explains a SIGKILL, with which the kernel enforces it, and nothing else.
 
 use crate::run::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
+use history::internal::Kind;
 use history::{Event, Fault, FaultKind, FileCorruption, History, NodeId, Pressure, Time};
 use std::time::Duration;
 
@@ -247,7 +248,7 @@ fn stops(fault: &Fault, node: NodeId) -> bool {
         Fault::Kill { nodes } | Fault::Terminate { nodes } | Fault::Crash { nodes, .. } => {
             nodes.contains(&node)
         }
-        Fault::Damage { nodes, .. } => fault.as_own().is_none() && nodes.contains(&node),
+        Fault::Damage { nodes, .. } => Kind::of(fault) == FaultKind::Damage && nodes.contains(&node),
         _ => false,
     }
 }

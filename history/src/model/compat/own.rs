@@ -119,7 +119,7 @@ pub fn write_call<S: Serializer>(call: &Call, output: S) -> Result<S::Ok, S::Err
     }
 }
 
-pub(super) fn write_outcome<S: Serializer>(outcome: &Outcome, output: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn write_outcome<S: Serializer>(outcome: &Outcome, output: S) -> Result<S::Ok, S::Error> {
     let own = if let Outcome::Ok(reply) = outcome { reply.as_own() } else { None };
     match own.filter(|_| output.is_human_readable()) {
         Some(value) => Written::Ok(Written::Own(OwnReply { value })).serialize(output),
@@ -128,7 +128,7 @@ pub(super) fn write_outcome<S: Serializer>(outcome: &Outcome, output: S) -> Resu
 }
 
 /// Reads the fields of [`Call::Assign`], or a call of the user.
-pub(super) fn read_call<'de, D: Deserializer<'de>>(input: D) -> Result<(Vec<Key>, bool), D::Error> {
+pub(crate) fn read_call<'de, D: Deserializer<'de>>(input: D) -> Result<(Vec<Key>, bool), D::Error> {
     #[derive(Deserialize)]
     struct Fields {
         keys: Option<Vec<Key>>,
@@ -148,7 +148,7 @@ pub(super) fn read_call<'de, D: Deserializer<'de>>(input: D) -> Result<(Vec<Key>
 }
 
 /// Reads the field of [`Reply::Changes`], or a result of the user.
-pub(super) fn read_reply<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<(u64, Value)>, D::Error> {
+pub(crate) fn read_reply<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<(u64, Value)>, D::Error> {
     if !input.is_human_readable() {
         return Deserialize::deserialize(input);
     }

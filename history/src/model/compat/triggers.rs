@@ -1,0 +1,25 @@
+//! Triggers as [`AwaitedEvent`]s: a line in the log of a node appears as a message with the name of its trigger.
+
+use crate::AwaitedEvent;
+use crate::internal::{LogTrigger, Trigger};
+
+impl From<Trigger> for AwaitedEvent {
+    fn from(trigger: Trigger) -> AwaitedEvent {
+        match trigger {
+            Trigger::NewLeader => AwaitedEvent::NewLeader,
+            Trigger::Started => AwaitedEvent::Started,
+            Trigger::Message(name) | Trigger::Log(LogTrigger(name)) => AwaitedEvent::Received(name),
+        }
+    }
+}
+
+/// Only the definition of a system tells whether a message stands for one of its triggers.
+impl From<AwaitedEvent> for Trigger {
+    fn from(event: AwaitedEvent) -> Trigger {
+        match event {
+            AwaitedEvent::NewLeader => Trigger::NewLeader,
+            AwaitedEvent::Started => Trigger::Started,
+            AwaitedEvent::Received(kind) => Trigger::Message(kind),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Faults of any kind: the basic ones, those that Tribunal got later, and those of the user.
+
+use crate::{FaultKind, NodeId};
+use serde_json::{Map, Value as Json};
+use std::fmt;
+
+/// A kind of fault. A repair undoes all faults of one kind.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// One of the kinds whose faults have a type each.
+    Basic(FaultKind),
+    /// Another kind that Tribunal has, such as `connection`.
+    Named(String),
+    /// A fault that the user has defined. Each is a kind of its own.
+    Own(String),
+}
+
+/// A fault or a repair, with the nodes that it affects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fault {
+    /// A fault of a [`Kind::Basic`], or the start or resumption of nodes.
+    Basic(crate::Fault),
+    /// Any other fault.
+    Open(OpenFault),
+    /// Repairs every fault of this kind.
+    Repair(Kind),
+}
+
+/// A fault as open data, which histories and reports can hold without knowing what it does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenFault {
+    /// Its kind.
+    pub kind: Kind,
+    /// The variant of this kind, such as `reset`.
+    pub variant: Option<String>,
+    /// The affected nodes.
+    pub nodes: Vec<NodeId>,
+    /// Its numbers and texts, by name.
+    pub parameters: Map<String, Json>,
+}
+
+impl Kind {
+    /// Returns Tribunal's kind with this name.
+    pub fn built_in(name: &str) -> Kind {
+        let basic = FaultKind::ALL.into_iter().find(|kind| kind.name() == name);
+        basic.map_or_else(|| Kind::Named(name.to_owned()), Kind::Basic)
+    }
+
+    /// Returns the name of this kind on the command line.
+    pub fn name(&self) -> &str {
+        match self {
+            Kind::Basic(kind) => kind.name(),
+            Kind::Named(name) | Kind::Own(name) => name,
+        }
+    }
+
+    /// Returns the basic kind, if this is one.
+    pub fn basic(&self) -> Option<FaultKind> {
+        if let Kind::Basic(kind) = self { Some(*kind) } else { None }
+    }
+
+    /// Returns whether the user has defined this kind.
+    pub fn is_own(&self) -> bool {
+        matches!(self, Kind::Own(_))
+    }
+}
+
+impl From<FaultKind> for Kind {
+    fn from(kind: FaultKind) -> Kind {
+        Kind::Basic(kind)
+    }
+}
+
+impl PartialEq<FaultKind> for Kind {
+    fn eq(&self, other: &FaultKind) -> bool {
+        self.basic() == Some(*other)
+    }
+}
+
+impl Fault {
+    /// Returns the kind of this fault, or the kind that this repair undoes.
+    pub fn kind(&self) -> Kind {
+        match self {
+            Fault::Basic(fault) => Kind::Basic(fault.kind()),
+            Fault::Open(OpenFault { kind, .. }) | Fault::Repair(kind) => kind.clone(),
+        }
+    }
+
+    /// Returns the nodes that this fault names, directly or as ends of links.
+    pub fn victims(&self) -> Vec<NodeId> {
+        match self {
+            Fault::Basic(fault) => fault.victims(),
+            Fault::Open(fault) => fault.nodes.clone(),
+            Fault::Repair(_) => Vec::new(),
+        }
+    }
+
+    /// Returns whether this undoes faults instead of injecting one.
+    pub fn is_repair(&self) -> bool {
+        match self {
+            Fault::Basic(fault) => fault.is_repair(),
+            Fault::Open(_) => false,
+            Fault::Repair(_) => true,
+        }
+    }
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Fault::Basic(fault) => fault.fmt(f),
+            Fault::Open(fault) => fault.fmt(f),
+            Fault::Repair(kind) => write!(f, "repair {kind}"),
+        }
+    }
+}
+
+/// For example `connection:reset n1 n2: side clients`.
+impl fmt::Display for OpenFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.kind)?;
+        self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?;
+
+        let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
+        write!(f, " {}", nodes.join(" "))?;
+
+        for (place, (name, value)) in self.parameters.iter().enumerate() {
+            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            write!(f, "{} {name} {value}", if place == 0 { ":" } else { "," })?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,11 @@
+//! The types with which Tribunal's crates describe faults and operations to each other. They may change in any version.
+
+mod call_name;
+mod end;
+mod fault;
+mod trigger;
+
+pub use call_name::CallName;
+pub use end::End;
+pub use fault::{Fault, Kind, OpenFault};
+pub use trigger::{LogTrigger, Trigger};
