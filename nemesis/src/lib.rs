@@ -4,34 +4,42 @@
 //! a plan can be saved and followed on another cluster. When a step is due, [`resolve()`] chooses the nodes and returns
 //! the concrete [`Fault`](history::Fault). Plans are drawn at random from a [`NemesisSpec`], or written by hand.
 
-mod check;
-mod corrupted_logs;
+// What a fault is, and which there are.
+mod description;
 mod durations;
-mod executor;
-mod fault_variant;
-mod file;
-mod flap;
-mod grudge;
+mod faults;
 mod intent;
-mod own;
+mod parameters;
+mod selector;
+
+// From text to a plan.
+mod files;
+mod notation;
 mod plan;
 mod random;
-mod resolve;
-pub mod roles;
-mod selector;
-mod spec;
-mod typed_json;
+mod request;
+mod schedule;
 
+// From a plan to faults.
+mod corrupted_logs;
+mod executor;
+
+mod compat;
+#[doc(hidden)]
+pub mod internal;
+
+pub use compat::executor::{NemesisAction, PlanExecutor};
+pub use compat::intent::{FLAP, Intent, Series, Shape, Turnover, resolve};
+pub use compat::own_names::OwnNames;
+pub use compat::plan::{Plan, PlanStep};
+pub use compat::random::{limited_plan, plan, styled_plan, swarm, swarm_races};
+pub use compat::roles;
+pub use compat::spec::{FaultParameters, FaultSpec, NemesisSpec};
+pub use compat::style::PlanStyle;
+pub use compat::variant::FaultVariant;
 pub use durations::{DurationRange, duration};
-pub use executor::{ClusterView, NemesisAction, PlanExecutor};
-pub use fault_variant::FaultVariant;
-pub use flap::FLAP;
-pub use intent::{Intent, Selector, Shape, Turnover};
-pub use own::OwnNames;
-pub use plan::{Plan, PlanStep};
-pub use random::planner::{MAX_STEPS, limited_plan, plan, styled_plan};
-pub use random::races::swarm_races;
-pub use random::style::PlanStyle;
-pub use random::swarm::{swarm, swarm_interval, swarm_size};
-pub use resolve::{ResolveContext, Series, resolve};
-pub use spec::{FaultParameters, FaultSpec, NemesisSpec, NumberRange};
+pub use executor::ClusterView;
+pub use parameters::NumberRange;
+pub use random::planner::MAX_STEPS;
+pub use random::swarm::{swarm_interval, swarm_size};
+pub use selector::{ResolveContext, Selector};

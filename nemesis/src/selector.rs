@@ -1,9 +1,44 @@
 //! Chooses the nodes that a selector stands for.
 
-use crate::{ResolveContext, Selector};
 use history::{NodeId, Rng};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
+
+/// The rule by which the affected nodes are chosen when a fault is injected.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Selector {
+    /// One random node.
+    One,
+    /// As many random nodes as possible, but fewer than half, so that the others are a majority.
+    Minority,
+    /// The smallest number of random nodes above half.
+    Majority,
+    /// A third of the nodes, rounded down but at least one, chosen at random.
+    MinorityThird,
+    /// All nodes that report to be leader.
+    Primaries,
+    /// All nodes.
+    All,
+    /// The node at which the awaited event happened: the new leader, or the node that has just started.
+    Subject,
+    /// The listed nodes.
+    These(Vec<NodeId>),
+}
+
+/// The state of the cluster when a fault is injected, from which the affected nodes are chosen.
+#[derive(Debug, Clone, Copy)]
+pub struct ResolveContext<'v> {
+    /// The current members of the cluster.
+    pub nodes: &'v [NodeId],
+    /// Nodes outside the cluster that can join it, in order of preference.
+    pub spares: &'v [NodeId],
+    /// Nodes that report to be leader: none during an election, several if an old leader has not noticed a new one.
+    pub primaries: &'v [NodeId],
+    /// The node at which the awaited event happened; `None` if the fault waited for none.
+    pub subject: Option<NodeId>,
+}
 
 /// The selectors without a list of nodes, by name.
 const NAMED: [(&str, Selector); 7] = [
@@ -31,12 +66,13 @@ impl Selector {
             drawn
         };
         let known = |wanted: &[NodeId]| nodes.iter().filter(|node| wanted.contains(node)).copied().collect();
-        let size = nodes.len();
+        let count = self.size_among(nodes.len()).unwrap_or_default();
+
         let (mut chosen, why_none): (Vec<NodeId>, _) = match self {
-            Selector::One => (some(1, rng), "the cluster has no node"),
-            Selector::Minority => (some(minority(size), rng), "the cluster is too small for a minority"),
-            Selector::Majority => (some(majority(size), rng), "the cluster has no node"),
-            Selector::MinorityThird => (some((size / 3).max(1), rng), "the cluster has no node"),
+            Selector::One | Selector::Majority | Selector::MinorityThird => {
+                (some(count, rng), "the cluster has no node")
+            }
+            Selector::Minority => (some(count, rng), "the cluster is too small for a minority"),
             Selector::Primaries if context.primaries.is_empty() => (Vec::new(), "no node is leader"),
             Selector::Primaries => (known(context.primaries), "no leader is a member of the cluster"),
             Selector::Subject if context.subject.is_none() => (Vec::new(), "no event was awaited"),
@@ -47,8 +83,21 @@ impl Selector {
             Selector::All => (nodes.to_vec(), "the cluster has no node"),
             Selector::These(these) => (known(these), "none of these nodes is a member of the cluster"),
         };
+
         chosen.sort_unstable();
         if chosen.is_empty() { Err(why_none.to_owned()) } else { Ok(chosen) }
+    }
+
+    /// Returns how many of `size` nodes it chooses; `None` if that does not depend on their number alone.
+    pub(crate) fn size_among(&self, size: usize) -> Option<usize> {
+        match self {
+            Selector::One => Some(1),
+            Selector::Minority => Some(minority(size)),
+            Selector::Majority => Some(majority(size)),
+            Selector::MinorityThird => Some((size / 3).max(1)),
+            Selector::All => Some(size),
+            Selector::Primaries | Selector::Subject | Selector::These(_) => None,
+        }
     }
 }
 
@@ -77,6 +126,15 @@ impl fmt::Display for Selector {
         let named = NAMED.iter().find(|(_, selector)| selector == self);
         f.write_str(named.map_or("", |(name, _)| *name))
     }
+}
+
+/// Checks that a cluster of `nodes` nodes has this one.
+///
+/// # Errors
+/// If the cluster has no such node.
+pub(crate) fn check_node(node: NodeId, nodes: u16) -> Result<(), String> {
+    let exists = (1..=nodes).contains(&node.0);
+    if exists { Ok(()) } else { Err(format!("{node} is not in a cluster of {nodes} nodes (n1 to n{nodes})")) }
 }
 
 /// Returns the largest number below half of `size`: as many failures as a majority quorum survives.

@@ -2,8 +2,18 @@
 //!
 //! Most bugs of replication need several leaders in a row, each of which fails before it has repaired the logs of the others.
 
-use crate::{FaultParameters, FaultSpec, FaultVariant, NemesisSpec, NumberRange, PlanStyle, Selector};
-use history::{AwaitedEvent, FaultKind, MessageKind, Rng};
+use super::swarm::damages_data;
+use crate::Selector;
+use crate::description::{Effect, FaultType};
+use crate::faults::clock::{CLOCK, RATE};
+use crate::faults::members::MEMBERS;
+use crate::faults::partition::{EVERY, PARTITION};
+use crate::faults::processes::{CRASH, KILL, PAUSE};
+use crate::intent::Intent;
+use crate::request::Request;
+use crate::schedule::{Order, Schedule, normalized};
+use history::internal::Trigger;
+use history::{MessageKind, Rng};
 use std::time::Duration;
 
 /// Faults that follow each other faster than this make a storm: they are there to depose leaders.
@@ -16,95 +26,108 @@ const WILD_RATES: [i64; 2] = [200_000, 5_000_000];
 const STALLED_RATE: i64 = 50_000;
 
 /// The partitions of rounds. Each leaves a majority that can elect another leader.
-const SPLITS: [(FaultVariant, Option<Selector>); 3] = [
-    (FaultVariant::Isolate, Some(Selector::Primaries)),
-    (FaultVariant::Halves, None),
-    (FaultVariant::Isolate, Some(Selector::Minority)),
-];
+const SPLITS: [(&str, Selector); 3] =
+    [("isolate", Selector::Primaries), ("halves", Selector::All), ("isolate", Selector::Minority)];
 
 /// The faults with which a run may end, so that the final reads reach recovered state, or that of another node.
-const ENDINGS: [(FaultKind, Selector); 3] = [
-    (FaultKind::Kill, Selector::All),
-    (FaultKind::Crash, Selector::All),
-    (FaultKind::Pause, Selector::Primaries),
-];
+const ENDINGS: [(&FaultType, Selector); 3] =
+    [(&KILL, Selector::All), (&CRASH, Selector::All), (&PAUSE, Selector::Primaries)];
 
-/// Draws the faults for a run with `--swarm` like [`swarm`](crate::swarm), and then makes some runs harsher: faults come in rounds or
-/// streaks, new leaders are isolated, links flap, clocks run far too fast or slow, or all nodes restart at the end. Only kinds that
-/// `requested` has without limits are added. `is_real` is whether the nodes are real processes, which take seconds to recover.
-pub fn swarm_races(
-    requested: &NemesisSpec,
-    style: PlanStyle,
-    messages: &[MessageKind],
+/// A swarm while it is made harsher.
+struct Races<'s> {
+    requested: &'s Schedule,
+    faults: Vec<Request>,
+    /// Whether the nodes are real processes, which take seconds to recover.
     is_real: bool,
-    rng: &Rng,
-) -> (NemesisSpec, PlanStyle) {
-    let mut specs = crate::swarm(requested.clone(), messages, rng);
-    let (faults, mut rng) = (&mut specs.fault_specs, rng.split("swarm races"));
-    let is_open = |kind| requested.fault_specs.contains(&FaultSpec::from(kind));
-    let has = |faults: &[FaultSpec], kind| faults.iter().any(|spec| spec.kind == kind);
-    let is_storm = specs.interval < STORM && is_open(FaultKind::Partition);
-    let has_damage = faults.iter().any(FaultSpec::damages_data);
-    let may_have_rounds =
-        is_open(FaultKind::Partition) && !style.together && !style.streaks && !style.sparse && !has_damage;
-    let rounds = style.rounds || rng.coin(if is_storm { 0.8 } else { 0.25 }) && may_have_rounds;
-    if (is_storm || rounds) && is_open(FaultKind::Partition) {
-        // With all of them, there would hardly ever be a leader.
-        let share = if rounds { 0.4 } else { 0.6 };
-        faults.retain(|spec| spec.kind == FaultKind::Members || spec.damages_data() || rng.coin(share));
+    is_storm: bool,
+    has_rounds: bool,
+    rng: Rng,
+}
+
+impl Schedule {
+    /// Draws the faults of one run by the rules that [`swarm_races`](crate::swarm_races) describes.
+    #[must_use]
+    pub fn swarm_with_races(&self, messages: &[MessageKind], is_real: bool, rng: &Rng) -> Schedule {
+        let (swarm, mut rng) = (self.clone().swarm(messages, rng), rng.split("swarm races"));
+        let has_damage = swarm.faults.iter().any(damages_data);
+        let is_storm = self.interval < STORM && self.has_any(&PARTITION);
+
+        let Order { together, streaks, sparse, .. } = self.order;
+        let may_have_rounds = self.has_any(&PARTITION) && !together && !streaks && !sparse && !has_damage;
+        let has_rounds = self.order.rounds || rng.coin(if is_storm { 0.8 } else { 0.25 }) && may_have_rounds;
+
+        let mut races = Races { requested: self, faults: swarm.faults, is_real, is_storm, has_rounds, rng };
+        races.depose_leaders();
+        races.upset_clocks();
+        let Races { faults, mut rng, .. } = races;
+
+        let mut order =
+            Order { together: swarm.order.together && !has_rounds, rounds: has_rounds, ..self.order };
+        order.streaks |= rng.coin(0.3) && !has_rounds;
+        order.paced |= rng.coin(if is_real { 0.7 } else { 0.3 }) && !is_storm;
+
+        let mut last = swarm.last;
+        let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && self.has_any(kind));
+        // Paced faults are postponed beyond the end, and a node with damaged data would not start again.
+        if last.is_empty() && !order.paced && !has_damage {
+            last.extend(ending.map(|(kind, of)| Request::from(Intent::new(kind).of(of))));
+        }
+        Schedule { faults: normalized(faults), last, order, ..swarm }
     }
-    if is_storm && (!rounds || rng.coin(0.3)) {
-        add(faults, FaultSpec { when: Some(AwaitedEvent::NewLeader), ..FaultKind::Partition.into() });
+
+    /// Returns whether a kind is requested without limits, so that any fault of it may be added.
+    fn has_any(&self, kind: &'static FaultType) -> bool {
+        self.faults.contains(&Request::any(kind))
     }
-    for (variant, of) in SPLITS.into_iter().filter(|_| rounds && is_open(FaultKind::Partition)) {
-        add(faults, FaultSpec { variant: Some(variant), of, ..FaultKind::Partition.into() });
+}
+
+impl Races<'_> {
+    /// Adds partitions and changes of members, and makes room for them.
+    fn depose_leaders(&mut self) {
+        let (has_rounds, may_cut, rng) = (self.has_rounds, self.requested.has_any(&PARTITION), &mut self.rng);
+        if (self.is_storm || has_rounds) && may_cut {
+            // With all of them, there would hardly ever be a leader.
+            let share = if has_rounds { 0.4 } else { 0.6 };
+            self.faults
+                .retain(|it| matches!(it.intent.effect(), Effect::Members | Effect::Data) || rng.coin(share));
+        }
+
+        if self.is_storm && (!has_rounds || rng.coin(0.3)) {
+            self.faults.push(Request::any(&PARTITION).at(Trigger::NewLeader));
+        }
+        if has_rounds && may_cut {
+            self.faults
+                .extend(SPLITS.map(|(variant, of)| Intent::new(&PARTITION).variant(variant).of(of).into()));
+        }
+        if has_rounds && self.requested.has_any(&MEMBERS) && rng.coin(0.6) {
+            replace(&mut self.faults, [Intent::new(&MEMBERS)]);
+        }
+
+        if rng.coin(if has_rounds { 0.1 } else { 0.3 }) && may_cut {
+            let shortest =
+                if self.is_real { 500 } else { self.requested.interval.as_millis().clamp(10, 150) as i64 };
+            self.faults
+                .push(Intent::new(&PARTITION).variant("flap").with(&EVERY, shortest << rng.below(2)).into());
+        }
     }
-    if rounds && is_open(FaultKind::Members) && rng.coin(0.6) {
-        replace(faults, [FaultKind::Members.into()]);
+
+    /// Lets clocks run far too fast or slow: in rounds that of the leader, and otherwise any.
+    fn upset_clocks(&mut self) {
+        let (may_change, rng) = (self.requested.has_any(&CLOCK), &mut self.rng);
+        let has_clocks = self.faults.iter().any(|request| request.intent.effect() == Effect::Clocks);
+        let drift = |rate_ppm: i64| Intent::new(&CLOCK).variant("drift").with(&RATE, rate_ppm);
+
+        if self.has_rounds && may_change && rng.coin(0.75) {
+            let rate = if self.is_real || rng.coin(0.3) { WILD_RATES[0] } else { STALLED_RATE };
+            replace(&mut self.faults, [drift(rate).of(Selector::Primaries)]);
+        } else if rng.coin(0.5) && may_change && has_clocks {
+            replace(&mut self.faults, WILD_RATES.map(drift));
+        }
     }
-    if rng.coin(if rounds { 0.1 } else { 0.3 }) && is_open(FaultKind::Partition) {
-        let shortest = if is_real { 500 } else { specs.interval.as_millis().clamp(10, 150) as i64 };
-        let parameters =
-            FaultParameters { every_ms: fixed(shortest << rng.below(2)), ..FaultParameters::default() };
-        add(faults, FaultSpec { parameters, ..FaultKind::Partition.into() });
-    }
-    if rounds && is_open(FaultKind::Clock) && rng.coin(0.75) {
-        let rate = if is_real || rng.coin(0.3) { WILD_RATES[0] } else { STALLED_RATE };
-        replace(faults, [FaultSpec { of: Some(Selector::Primaries), ..drift(rate) }]);
-    } else if rng.coin(0.5) && is_open(FaultKind::Clock) && has(faults, FaultKind::Clock) {
-        replace(faults, WILD_RATES.map(drift));
-    }
-    faults.sort_by_key(|spec| spec.kind);
-    specs.together &= !rounds && !style.sparse;
-    let mut style = PlanStyle { together: specs.together, rounds, ..style };
-    style.streaks |= rng.coin(0.3) && !rounds;
-    style.paced |= rng.coin(if is_real { 0.7 } else { 0.3 }) && !is_storm;
-    let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && is_open(*kind));
-    // Paced faults are postponed beyond the end, and a node with damaged data would not start again.
-    if style.last.is_empty() && !style.paced && !has_damage {
-        style.last.extend(ending.map(|(kind, of)| FaultSpec { of: Some(of), ..kind.into() }));
-    }
-    (specs, style)
 }
 
 /// Replaces all faults of the kind of these.
-fn replace<const N: usize>(faults: &mut Vec<FaultSpec>, by: [FaultSpec; N]) {
-    faults.retain(|spec| spec.kind != by[0].kind);
-    faults.extend(by);
-}
-
-/// Adds a fault. As in the list that repeats the run, equal ones count once.
-fn add(faults: &mut Vec<FaultSpec>, fault: FaultSpec) {
-    if !faults.contains(&fault) {
-        faults.push(fault);
-    }
-}
-
-fn drift(rate_ppm: i64) -> FaultSpec {
-    let parameters = FaultParameters { rate_ppm: fixed(rate_ppm), ..FaultParameters::default() };
-    FaultSpec { variant: Some(FaultVariant::Drift), parameters, ..FaultKind::Clock.into() }
-}
-
-fn fixed(number: i64) -> Option<NumberRange> {
-    Some(NumberRange { low: number, high: number })
+fn replace<const N: usize>(faults: &mut Vec<Request>, by: [Intent; N]) {
+    faults.retain(|request| request.intent.kind != by[0].kind);
+    faults.extend(by.map(Request::from));
 }

@@ -1,7 +1,66 @@
-//! Validates the steps of a plan.
+//! The steps of plans as the releases up to 4db06a49 wrote them: `["3s", "new_leader", {"partition": {"isolate": "subject"}}]`.
 
+use super::intent::{FLAP, Flap};
+use super::typed_json::normalized;
+use crate::selector::check_node;
 use crate::{Intent, PlanStep, Selector, Shape};
-use history::{Fault, LinkFault, NodeId};
+use history::{AwaitedEvent, Fault, FileCorruption, LinkFault, NodeId};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
+
+/// An intent as plans have it, if [`Intent`] has no variant for it.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+enum OwnIntent {
+    Own { name: String, of: Selector },
+    RepairOwn(String),
+    Flap(Flap),
+}
+
+/// Serialises any intent as plans have it.
+pub(crate) struct Written<'i>(pub &'i Intent);
+
+impl Serialize for Written<'_> {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        if let Some(flap) = self.0.as_flap() {
+            return OwnIntent::Flap(flap).serialize(output);
+        }
+        let Some(name) = self.0.own_name().map(str::to_owned) else { return self.0.serialize(output) };
+        match self.0 {
+            Intent::Damage { of, .. } => OwnIntent::Own { name, of: of.clone() },
+            Intent::Fault(fault) if !fault.is_repair() => {
+                OwnIntent::Own { name, of: Selector::These(fault.victims()) }
+            }
+            _ => OwnIntent::RepairOwn(name),
+        }
+        .serialize(output)
+    }
+}
+
+/// Reads any intent of a plan.
+pub(crate) fn read_intent(value: Value) -> Result<Intent, serde_json::Error> {
+    // From here on, names have `_` in place of hyphens.
+    let value = normalized(value);
+    if value.get("own").or(value.get("repair_own")).or(value.get(FLAP)).is_none() {
+        return Intent::deserialize(value);
+    }
+    Ok(match OwnIntent::deserialize(value)? {
+        OwnIntent::Own { name, of } => {
+            Intent::Damage { of, damage: FileCorruption::own(&name.replace('_', "-")) }
+        }
+        OwnIntent::Flap(flap) => flap.into(),
+        OwnIntent::RepairOwn(name) => Intent::Fault(Fault::own_repair(&name.replace('_', "-"))),
+    })
+}
+
+/// Reads the event for which a step waits.
+pub(crate) fn awaited_event(value: Value) -> Result<AwaitedEvent, String> {
+    let value = normalized(value);
+    let wrong = value.to_string();
+    AwaitedEvent::deserialize(value).map_err(|_| {
+        format!("unknown event {wrong}; known: \"new_leader\", \"started\", {{\"received\": \"MESSAGE\"}}")
+    })
+}
 
 /// The largest number of repetitions in a series.
 const MAX_REPETITIONS: u32 = 10_000;
@@ -57,15 +116,6 @@ pub(crate) fn check(step: &PlanStep, nodes: u16) -> Result<(), String> {
         Intent::Repair(_) if in_time => Err("a repair cannot wait for an event".to_owned()),
         Intent::Repair(_) => Ok(()),
     }
-}
-
-/// Checks that a cluster of `nodes` nodes has this one.
-///
-/// # Errors
-/// If the cluster has no such node.
-pub(crate) fn check_node(node: NodeId, nodes: u16) -> Result<(), String> {
-    let exists = (1..=nodes).contains(&node.0);
-    if exists { Ok(()) } else { Err(format!("{node} is not in a cluster of {nodes} nodes (n1 to n{nodes})")) }
 }
 
 fn check_times(name: &str, number: u32) -> Result<(), String> {

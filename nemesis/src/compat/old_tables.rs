@@ -1,28 +1,15 @@
-//! Reads `nemesis.toml`, a nemesis specification in a file.
+//! The tables `[[fault]]` of nemesis files, as the releases up to 4db06a49 had them, and the values of their keys.
 
-use crate::check::check_link_fault;
-use crate::flap::{FLAP, USUAL_EVERY_MS};
-use crate::spec::variant_names;
-use crate::{DurationRange, FaultParameters, FaultSpec, FaultVariant, NemesisSpec, NumberRange, Selector};
+use super::intent::FLAP;
+use super::old_steps::check_link_fault;
+use crate::faults::partition::USUAL_EVERY_MS;
+use crate::request::Request;
+use crate::{DurationRange, FaultParameters, FaultSpec, FaultVariant, NumberRange, Selector};
 use history::{AwaitedEvent, FaultKind, LinkFault, MessageKind, NodeId, typed};
 use serde::de::{Deserialize, Deserializer, Error as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use toml::Value;
-
-/// The whole file, as written.
-#[derive(serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NemesisFile {
-    interval: Option<Notation<Duration>>,
-    between: Option<Notation<DurationRange>>,
-    lasting: Option<Notation<DurationRange>>,
-    start: Option<Notation<Duration>>,
-    stop: Option<Notation<Duration>>,
-    #[serde(default)]
-    together: bool,
-    fault: Vec<Notation<FaultSpec>>,
-}
 
 /// One `[[fault]]` table, as written.
 #[derive(serde::Deserialize)]
@@ -51,47 +38,7 @@ struct FaultTable {
 }
 
 /// A value with its own notation in this file.
-struct Notation<T>(T);
-
-impl NemesisSpec {
-    /// Parses the text of a `nemesis.toml`. `interval` is the time between faults and their duration if the file sets none.
-    ///
-    /// # Errors
-    /// If the text is invalid: with the line and the reason.
-    pub fn read(text: &str, interval: Duration) -> Result<NemesisSpec, String> {
-        let form: NemesisFile = toml::from_str(text).map_err(|error| explained(&error))?;
-        let start = form.start.map_or(Duration::ZERO, |Notation(start)| start);
-        let stop = form.stop.map(|Notation(stop)| stop);
-        if stop.is_some_and(|stop| stop <= start) {
-            return Err("stop is not after start: no fault would be injected".to_owned());
-        }
-        if form.fault.is_empty() {
-            return Err("the file has no [[fault]]: no fault would be injected".to_owned());
-        }
-        Ok(NemesisSpec {
-            fault_specs: form.fault.into_iter().map(|Notation(spec)| spec).collect(),
-            interval: form.interval.map_or(interval, |Notation(interval)| interval),
-            between: form.between.map(|Notation(span)| span),
-            lasting: form.lasting.map(|Notation(span)| span),
-            start,
-            stop,
-            together: form.together,
-        })
-    }
-}
-
-/// Returns the library's message for a mistake, and a remedy where the message does not give one.
-fn explained(error: &toml::de::Error) -> String {
-    let message = error.message();
-    let instead = if message.contains("map, expected a sequence") {
-        "\nfaults are a list: write [[fault]], with two brackets"
-    } else if message.contains("floating point") && message.contains("expected u16") {
-        "\nrates are whole numbers in thousandths: write 100 for 0.1"
-    } else {
-        ""
-    };
-    format!("{}{instead}", error.to_string().trim_end())
-}
+pub(crate) struct Notation<T>(pub T);
 
 impl FaultTable {
     fn spec(self) -> Result<FaultSpec, String> {
@@ -130,6 +77,48 @@ impl FaultTable {
         };
         spec.check().map(|()| spec)
     }
+}
+
+impl FaultSpec {
+    /// Checks the parameters of this fault.
+    ///
+    /// # Errors
+    /// If they contradict one another.
+    fn check(&self) -> Result<(), String> {
+        let FaultSpec { kind, variant, of, when, weight, parameters: numbers, .. } = self;
+        if let (Some(variant), Some(of)) = (variant, of)
+            && !Request::from(self).intent.takes_nodes()
+        {
+            return Err(format!("the variant {variant} takes no selector of nodes: remove \"{of}\""));
+        }
+        if self.flaps() && (variant.is_some() || of.is_some()) {
+            return Err(format!("{FLAP} concerns all links, and excludes other variants and selectors"));
+        }
+        if *of == Some(Selector::Subject) && when.is_none() {
+            return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
+        }
+        let is_own = self.own_name().is_some() && variant.is_none();
+        if numbers.only.is_some() && !is_own && (*kind != FaultKind::Packets || variant.is_none()) {
+            let why =
+                "only variants of packets can be limited to one kind of messages, as in packets:loss=append";
+            return Err(why.to_owned());
+        }
+        if *weight == 0 {
+            return Err("a fault of weight 0 would never be injected; remove it".to_owned());
+        }
+        if (*variant == Some(FaultVariant::Grudge)) != numbers.grudge.is_some() {
+            let why = "the variant grudge needs a list of links: set `grudge`";
+            return Err(why.to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the names of the variants of a kind of fault, separated by commas; `None` if the kind has no variants.
+fn variant_names(kind: FaultKind) -> Option<String> {
+    let flap = (kind == FaultKind::Partition).then_some(FLAP);
+    let names: Vec<&str> = FaultVariant::of(kind).map(|(_, name, _)| name).chain(flap).collect();
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn variant_named(kind: FaultKind, name: &str) -> Result<FaultVariant, String> {
@@ -201,7 +190,7 @@ impl FaultParameters {
 }
 
 /// A value read from a string, or from another TOML value that the file may contain.
-trait ReadNotation: Sized {
+pub(crate) trait ReadNotation: Sized {
     fn read(value: &Value) -> Result<Self, String>;
 }
 
@@ -261,7 +250,7 @@ impl ReadNotation for u32 {
 
 impl ReadNotation for LinkFault {
     fn read(value: &Value) -> Result<LinkFault, String> {
-        let value = serde_json::to_value(value).map(crate::typed_json::normalized);
+        let value = serde_json::to_value(value).map(super::typed_json::normalized);
         value.and_then(serde_json::from_value).map_err(|error| error.to_string())
     }
 }
@@ -303,158 +292,5 @@ impl ReadNotation for FaultKind {
             let names = FaultKind::ALL.map(FaultKind::name).join(", ");
             format!("unknown kind of fault {name:?}; known: {names}")
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SECOND: Duration = Duration::from_secs(1);
-
-    fn read(text: &str) -> Result<NemesisSpec, String> {
-        NemesisSpec::read(text, SECOND * 5)
-    }
-
-    #[test]
-    fn a_file_sets_everything_that_options_set_and_more() {
-        let specs = read(
-            r#"
-            between = ["2s", "6s"]
-            lasting = "1500ms"
-            start = "2s"
-            stop = "1m"
-
-            [[fault]]
-            kind = "partition"
-            how = "mute"
-            of = "n1+n3"
-            weight = 3
-
-            [[fault]]
-            kind = "partition"
-            grudge = { n1 = ["n2", "n3"], n2 = ["n1"] }
-
-            [[fault]]
-            kind = "kill"
-            how = "loop"
-            of = "primaries"
-            when = "new-leader"
-            times = [3, 8]
-            down_ms = 50
-            lasting = ["4s", "5s"]
-
-            [[fault]]
-            kind = "packets"
-            trouble = { delay_ms = 50, loss = 200 }
-            "#,
-        );
-        let specs = specs.unwrap();
-        let span = |low, high| Some(DurationRange { low, high });
-        assert_eq!((specs.interval, specs.between), (SECOND * 5, span(SECOND * 2, SECOND * 6)));
-        assert_eq!(specs.lasting, span(SECOND * 3 / 2, SECOND * 3 / 2));
-        assert_eq!((specs.start, specs.stop), (SECOND * 2, Some(SECOND * 60)));
-        let written: Vec<String> = specs.fault_specs.iter().map(FaultSpec::to_string).collect();
-        let flags = ["partition:mute:n1+n3", "partition:grudge", "kill:loop:primaries@new-leader", "packets"];
-        assert_eq!(written, flags);
-        assert_eq!(specs.fault_specs[0].weight, 3);
-        let grudge = specs.fault_specs[1].parameters.grudge.as_ref().unwrap();
-        assert_eq!(grudge[&NodeId(1)], [NodeId(2), NodeId(3)]);
-        assert_eq!(specs.fault_specs[2].lasting, span(SECOND * 4, SECOND * 5));
-        assert_eq!(specs.fault_specs[2].parameters.times, Some(NumberRange { low: 3, high: 8 }));
-        let trouble = LinkFault { delay_ms: 50, loss: 200, ..LinkFault::default() };
-        assert_eq!(specs.fault_specs[3].parameters.trouble, Some(trouble));
-    }
-
-    #[test]
-    fn errors_name_the_line_and_the_reason() {
-        for (lines, line, why) in [
-            ("kind = \"kil\"", 2, "unknown kind of fault \"kil\"; known: partition, kill"),
-            ("kind = \"kill\"\nhows = \"loop\"", 3, "unknown field `hows`, expected one of `kind`, `how`"),
-            (
-                "kind = \"kill\"\nhow = \"ring\"",
-                1,
-                "unknown variant \"ring\" of kill; known: restart, loop, terminate",
-            ),
-            ("kind = \"pause\"\nhow = \"long\"", 1, "pause has no variants"),
-            ("kind = \"kill\"\nof = \"leaders\"", 3, "unknown selector \"leaders\""),
-            ("kind = \"kill\"\nof = 1", 3, "1 is not a selector"),
-            ("kind = \"kill\"\nwhen = \"noon\"", 3, "unknown event \"noon\""),
-            ("kind = \"kill\"\nweight = -1", 3, "-1 is not 0 to"),
-            ("kind = \"kill\"\nweight = 0", 1, "weight 0"),
-            ("kind = \"kill\"\nlasting = \"soon\"", 3, "\"soon\" is not a duration"),
-            ("kind = \"kill\"\nlasting = [\"5s\", \"1s\"]", 3, "the highest value is below the lowest"),
-            ("kind = \"kill\"\nlasting = [\"5s\"]", 3, "a list of the lowest and the highest"),
-            ("kind = \"kill\"\ntimes = 3", 1, "times does not apply to kill"),
-            ("kind = \"kill\"\nhow = \"loop\"\ntimes = 0", 1, "times must be 1 to 10000"),
-            ("kind = \"kill\"\nhow = \"loop\"\ntimes = \"3\"", 4, "is not a whole number"),
-            ("kind = \"clock\"\nrate_ppm = 0", 1, "rate_ppm must be 1 to"),
-            ("kind = \"packets\"\ntrouble = { los = 3 }", 3, "unknown field `los`"),
-            (
-                "kind = \"packets\"\ntrouble = { loss = 2000 }",
-                1,
-                "loss must be 0 to 1000 thousandths of messages, not 2000",
-            ),
-            ("kind = \"packets\"\ntrouble = {}", 1, "the packet fault has no effect"),
-            ("kind = \"kill\"\ntrouble = { loss = 3 }", 1, "`packets` applies only to packets"),
-            ("kind = \"partition\"\ngrudge = { n1 = [2] }", 3, "2 is not a node such as \"n1\""),
-            ("kind = \"partition\"\ngrudge = { one = [\"n2\"] }", 1, "\"one\" is not a node"),
-            ("kind = \"partition\"\ngrudge = {}", 1, "cuts no link"),
-            ("how = \"ring\"", 1, "missing field `kind`"),
-            ("kind = ", 2, "TOML parse error"),
-        ] {
-            let error = read(&format!("[[fault]]\n{lines}\n")).unwrap_err();
-            assert!(error.contains(why), "{lines}\n{error}");
-            assert!(error.contains(&format!("at line {line},")), "{lines}\n{error}");
-        }
-    }
-
-    #[test]
-    fn errors_outside_of_faults_name_the_reason() {
-        for (text, why) in [
-            ("", "missing field `fault`"),
-            ("fault = []", "the file has no [[fault]]"),
-            ("interval = true\n[[fault]]\nkind = \"kill\"", "true is not a duration such as \"30s\""),
-            ("[fault]\nkind = \"kill\"", "write [[fault]], with two brackets"),
-            ("[[fault]]\nkind = \"packets\"\ntrouble = { loss = 0.1 }", "write 100 for 0.1"),
-            ("pace = \"5s\"\n[[fault]]\nkind = \"kill\"", "unknown field `pace`"),
-            ("start = \"9s\"\nstop = \"3s\"\n[[fault]]\nkind = \"kill\"", "stop is not after start"),
-        ] {
-            let error = read(text).unwrap_err();
-            assert!(error.contains(why), "{text}\n{error}");
-        }
-    }
-
-    /// Returns the first code block in this language on the pages about nemesis files and plans.
-    fn example(language: &str) -> &'static str {
-        let page = concat!(
-            include_str!("../../docs/reference/nemesis-file.md"),
-            include_str!("../../docs/reference/plans.md")
-        );
-        let block = page.split_once(&format!("```{language}\n")).expect("there is an example").1;
-        block.split("```").next().expect("split yields at least one part")
-    }
-
-    #[test]
-    fn the_examples_in_the_documentation_are_valid() {
-        let specs = read(example("toml")).unwrap();
-        assert_eq!(specs.fault_specs.len(), 6);
-        let plan = crate::plan(&specs, SECOND * 60, history::Rng::new(1));
-        let json = serde_json::to_string(&plan).unwrap();
-        assert_eq!(
-            crate::Plan::read(&json, 5),
-            Ok(plan),
-            "a drawn plan can be read like one written by hand"
-        );
-        assert_eq!(crate::Plan::read(example("json"), 5).unwrap().0.len(), 5);
-    }
-
-    #[test]
-    fn names_in_any_case_and_whole_floats_are_accepted() {
-        let typed = "interval = 2.5\n[[fault]]\nkind = \"Disk\"\nhow = \"SLOW\"\nof = \"Minority_Third\"\nweight = 2.0\n\
-                     delay_ms = [1.0, 1e2]\n[[fault]]\nkind = \"packets\"\nwhen = \"New Leader\"\npackets = { loss = 50.0 }";
-        let exact = "interval = \"2500ms\"\n[[fault]]\nkind = \"disk\"\nhow = \"slow\"\nof = \"minority-third\"\nweight = 2\n\
-                     delay_ms = [1, 100]\n[[fault]]\nkind = \"packets\"\nwhen = \"new-leader\"\ntrouble = { loss = 50 }";
-        assert_eq!(read(typed).unwrap(), read(exact).unwrap());
     }
 }

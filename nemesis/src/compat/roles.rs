@@ -1,6 +1,5 @@
 //! Roles and names of nodes in lists of faults: translates `kill:db` and `partition:app/db` to the numbers of nodes, and back.
 
-use crate::selector::{majority, minority};
 use crate::{FaultVariant, Selector};
 use cluster::Roles;
 use history::{FaultKind, NodeId};
@@ -46,14 +45,8 @@ fn expand(item: &str, roles: &Roles) -> Result<Vec<String>, String> {
         }
     }
     let size = chosen.as_ref().map_or(0, |(_, nodes)| nodes.len());
-    let share = words.iter().enumerate().find_map(|(at, word)| match word.parse().ok()? {
-        Selector::One => Some((at, 1)),
-        Selector::Minority => Some((at, minority(size))),
-        Selector::MinorityThird => Some((at, (size / 3).max(1))),
-        Selector::Majority => Some((at, majority(size))),
-        Selector::All => Some((at, size)),
-        _ => None,
-    });
+    let share = |(at, word): (usize, &String)| Some((at, word.parse::<Selector>().ok()?.size_among(size)?));
+    let share = words.iter().enumerate().find_map(share);
     let Some(((place, nodes), (selector, count))) = chosen.zip(share) else {
         return Ok(vec![words.join(":") + event]);
     };

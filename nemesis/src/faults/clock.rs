@@ -1,0 +1,111 @@
+//! Clocks that jump, or run at a wrong rate.
+
+use crate::ResolveContext;
+use crate::description::{Draw, Effect, FaultType, Need, Series, Variant, resolve_once};
+use crate::intent::Intent;
+use crate::parameters::{NumberRange, Parameter, Unit};
+use history::internal::Fault;
+use history::{FaultKind, NodeId, Rng};
+use std::time::Duration;
+
+pub const CLOCK: FaultType = FaultType {
+    needs: &[Need::Clocks],
+    variants: &[
+        Variant::new("jump", "a clock jumps ahead").with(&BY),
+        Variant::new("drift", "a clock runs fast or slow").with(&RATE),
+        Variant::new("strobe", "a clock jumps ahead and back repeatedly").series(),
+        // It adds nothing to a swarm that has the other variants.
+        Variant::new("skew", "a clock jumps ahead or back, and then runs fast or slow").not_in_swarms(),
+    ],
+    parameters: &[BY, RATE, EVERY, TIMES],
+    check,
+    draw,
+    record: |intent, nodes| skew(intent, nodes, intent.parameters.number(&BY)),
+    resolve,
+    span: |intent| every(intent) * 2 * intent.parameters.number(&TIMES),
+    ..FaultType::basic(FaultKind::Clock, Effect::Clocks)
+};
+
+pub const BY: Parameter =
+    Parameter::new("by", Unit::Milliseconds, "how far a clock jumps; negative to jump back")
+        .within(i64::MIN, i64::MAX)
+        .of(&["", "jump", "strobe", "skew"]);
+pub const RATE: Parameter =
+    Parameter::new("rate", Unit::Rate, "how many times as fast as it should a clock runs")
+        .within(1, u32::MAX as i64)
+        .of(&["", "drift", "skew"]);
+pub const EVERY: Parameter =
+    Parameter::new("every", Unit::Milliseconds, "how long a clock stays ahead, and then back")
+        .within(1, 60_000)
+        .of(&["strobe"]);
+pub const TIMES: Parameter = super::TIMES.of(&["strobe"]);
+
+/// The rate of a correct clock, in parts per million.
+pub const CORRECT_RATE: i64 = 1_000_000;
+
+fn check(intent: &Intent) -> Result<(), String> {
+    let is = |parameter, number| intent.parameters.range(parameter) == Some(NumberRange::new(number, number));
+    let (stays, is_correct) = (is(&BY, 0), is(&RATE, CORRECT_RATE));
+    match intent.variant_name() {
+        "jump" | "strobe" if stays => Err("a jump of 0ms changes no clock".to_owned()),
+        "drift" if is_correct => {
+            Err("1 is no rate of a wrong clock: use another, such as 0.2 or 5".to_owned())
+        }
+        _ if stays && is_correct => Err("the clock does not change: set another jump or rate".to_owned()),
+        _ => Ok(()),
+    }
+}
+
+/// Draws a jump of 4 ms to 4 minutes (as Jepsen's `bump`), a rate of 0.8 to 1.25, both, or, if the fault lasts long enough, a
+/// strobe. A backward jump is always combined with a rate: a node that reads only its monotonic clock would not notice the jump.
+fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
+    let given_jump = draw.given(&BY, rng);
+    let forward = given_jump.unwrap_or_else(|| 1 << rng.between(2, 18));
+    let either = if given_jump.is_some() || rng.coin(0.5) { forward } else { -forward };
+
+    let usual = if rng.coin(0.5) { rng.between(800_000, 950_000) } else { rng.between(1_050_000, 1_250_000) };
+    let rate_ppm = draw.given(&RATE, rng).unwrap_or(usual.cast_signed());
+
+    let variant = match draw.given.variant_name() {
+        "" => ["jump", "drift", "skew", "strobe"][rng.below(if draw.may_repeat { 4 } else { 3 }) as usize],
+        given => given,
+    };
+    let intent = draw.intent(variant);
+    match variant {
+        "jump" => intent.with(&BY, forward),
+        "drift" => intent.with(&RATE, rate_ppm),
+        "skew" => intent.with(&BY, either).with(&RATE, rate_ppm),
+        _ => {
+            let every_ms = draw.number(&EVERY, (50, draw.quarter(50, 500)), rng);
+            let times = draw.number(&TIMES, (2, draw.rounds(every_ms.saturating_mul(2), 20)), rng);
+            intent.with(&BY, forward).with(&EVERY, every_ms).with(&TIMES, times)
+        }
+    }
+}
+
+fn every(intent: &Intent) -> Duration {
+    Duration::from_millis(intent.parameters.number(&EVERY))
+}
+
+fn skew(intent: &Intent, nodes: Vec<NodeId>, jump_ms: i64) -> Fault {
+    let rate_ppm = intent.parameters.range(&RATE).map_or(CORRECT_RATE, |range| range.low);
+    Fault::Basic(history::Fault::Skew {
+        nodes,
+        jump_ms,
+        rate_ppm: u32::try_from(rate_ppm).unwrap_or(u32::MAX),
+    })
+}
+
+fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
+    if intent.variant_name() != "strobe" {
+        return resolve_once(intent, context, rng);
+    }
+
+    let (nodes, jump_ms) = (intent.nodes(context, rng)?, intent.parameters.number::<i64>(&BY));
+    let there_and_back = |number: u32| {
+        let at = every(intent) * 2 * number;
+        let back = skew(intent, nodes.clone(), jump_ms.saturating_neg());
+        [(at, skew(intent, nodes.clone(), jump_ms)), (at + every(intent), back)]
+    };
+    Ok((0..intent.parameters.number(&TIMES)).flat_map(there_and_back).collect())
+}

@@ -1,0 +1,47 @@
+//! Nodes that join and leave the cluster.
+
+use crate::ResolveContext;
+use crate::description::{Effect, FaultType, Need, Series, Variant};
+use crate::intent::Intent;
+use history::internal::Fault;
+use history::{FaultKind, NodeId, Rng};
+use std::time::Duration;
+
+pub const MEMBERS: FaultType = FaultType {
+    needs: &[Need::Spares],
+    variants: &[
+        Variant::new("grow", "a spare node joins").without_nodes(),
+        // A cluster of three nodes cannot shrink.
+        Variant::new("shrink", "a member leaves and is stopped").not_in_swarms(),
+        Variant::new("replace", "a spare node joins and a member leaves"),
+    ],
+    record: |_, _| change(Vec::new(), Vec::new()),
+    resolve,
+    ..FaultType::basic(FaultKind::Members, Effect::Members)
+};
+
+/// A cluster of fewer than three nodes survives no failure, so no node is removed from one of three.
+const MIN_MEMBERS: usize = 3;
+
+fn change(join: Vec<NodeId>, leave: Vec<NodeId>) -> Fault {
+    Fault::Basic(history::Fault::Members { join, leave })
+}
+
+fn resolve(intent: &Intent, context: &ResolveContext<'_>, rng: &mut Rng) -> Result<Series, String> {
+    let (shrinks, size) = (intent.variant_name() == "shrink", context.nodes.len());
+    if shrinks && size <= MIN_MEMBERS {
+        return Err(format!(
+            "the cluster has only {size} nodes, and with fewer than {MIN_MEMBERS} it would survive no failure"
+        ));
+    }
+
+    let join = match shrinks {
+        true => Vec::new(),
+        false => vec![*context.spares.first().ok_or("no spare node is left to join")?],
+    };
+
+    // If the selector chooses several nodes, only the first one leaves.
+    let mut leave = if intent.takes_nodes() { intent.nodes(context, rng)? } else { Vec::new() };
+    leave.truncate(1);
+    Ok(vec![(Duration::ZERO, change(join, leave))])
+}

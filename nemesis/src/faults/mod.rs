@@ -1,0 +1,50 @@
+//! The kinds of faults that Tribunal has. Those that need code to choose their details have a file each.
+
+pub(crate) mod clock;
+pub(crate) mod damage;
+pub(crate) mod members;
+pub(crate) mod packets;
+pub(crate) mod partition;
+pub(crate) mod processes;
+pub(crate) mod resources;
+
+use crate::Selector;
+use crate::description::{Effect, FaultType};
+use crate::intent::Intent;
+use crate::parameters::{Parameter, Unit};
+use history::internal::Kind;
+
+/// Every kind of fault, in the order in which they are listed.
+pub static FAULT_TYPES: &[FaultType] = &[
+    partition::PARTITION,
+    processes::KILL,
+    processes::CRASH,
+    processes::PAUSE,
+    packets::PACKETS,
+    clock::CLOCK,
+    resources::DISK,
+    resources::PRESSURE,
+    damage::DAMAGE,
+    members::MEMBERS,
+];
+
+/// The description that all faults of the user share.
+const OWN: FaultType = FaultType {
+    draw: |draw, _| draw.intent("").of(if draw.is_open { Selector::One } else { draw.of.clone() }),
+    ..FaultType::new("own", Effect::Unknown, "a fault of the system's definition")
+};
+
+/// The number of repetitions in a series.
+const TIMES: Parameter = Parameter::new("times", Unit::Count, "the number of repetitions").within(1, 10_000);
+
+/// Returns the description of a kind. A kind that a later version has recorded is as unknown as one of the user.
+pub fn describe(kind: &Kind) -> &'static FaultType {
+    let built_in = FAULT_TYPES.iter().find(|description| !kind.is_own() && description.name == kind.name());
+    built_in.unwrap_or(&OWN)
+}
+
+/// Returns any fault of a kind.
+pub(crate) fn any(kind: Kind) -> Intent {
+    let description = describe(&kind);
+    Intent::of_kind(kind, description)
+}

@@ -1,0 +1,347 @@
+//! Reads and writes `plan.json`: a list of steps such as `["3s", "partition:isolate@new-leader"]`.
+
+use crate::compat::old_steps;
+use crate::compat::typed_json::without_comments;
+use crate::notation::Registry;
+use crate::plan::{Action, Plan, Step};
+use crate::request::Request;
+use crate::{Intent, PlanStep};
+use history::internal::{Fault, Kind};
+use history::{Rng, Time, typed};
+use serde::de::{Deserializer, Error as _};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::time::Duration;
+
+/// What precedes the kind in a repair, with a colon.
+const REPAIR: &str = "repair";
+
+/// Numbers below this are seconds, as people write them; others are nanoseconds, as in saved plans.
+const SECONDS_BELOW: f64 = 1e6;
+
+/// A step as it was written.
+enum Written {
+    /// In the notation, with all that it left open drawn.
+    Step(Step),
+    /// As an object: a fault as a history has it, or any intent of an older release.
+    Object(PlanStep),
+}
+
+/// What the steps of a plan are read with.
+struct Reader<'r> {
+    registry: &'r Registry,
+    /// The number of nodes, if the steps are to be checked.
+    nodes: Option<u16>,
+    /// Chooses what a step leaves open.
+    rng: Rng,
+}
+
+impl Plan {
+    /// Parses the text of a plan and checks it for a cluster of `nodes` nodes. `rng` chooses the variants and parameters that steps leave
+    /// open.
+    ///
+    /// # Errors
+    /// If the plan is invalid: with the number of the step, its line, and the reason.
+    pub fn read(text: &str, registry: &Registry, nodes: u16, rng: Rng) -> Result<Plan, String> {
+        let step = |written| match written {
+            Written::Step(step) => step,
+            Written::Object(old) => {
+                Step { when: old.when.map(|event| registry.trigger(event.into())), ..(&old).into() }
+            }
+        };
+        let steps = Reader { registry, nodes: Some(nodes), rng }.read(text)?;
+        Ok(Plan(steps.into_iter().map(step).collect()))
+    }
+
+    /// Returns the text of the plan, with a line for each step.
+    pub fn to_json(&self) -> String {
+        let line = |step: &Step| format!("\n  {}", serde_json::json!(step));
+        format!("[{}\n]\n", self.0.iter().map(line).collect::<Vec<_>>().join(","))
+    }
+}
+
+impl Reader<'_> {
+    fn read(mut self, text: &str) -> Result<Vec<Written>, String> {
+        let text = &without_comments(text)?;
+        let list: Vec<&RawValue> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+
+        let (mut steps, mut last) = (Vec::new(), Time::ZERO);
+        for (index, raw) in list.into_iter().enumerate() {
+            let failed =
+                |why: String| format!("step {} (line {}): {why}", index + 1, line_of(text, raw.get()));
+            let parts =
+                Vec::<Value>::deserialize(raw).map_err(|_| "a step must be a list: [time, fault]".to_owned());
+            let step = parts.and_then(|parts| self.step(parts)).map_err(failed)?;
+
+            let (Written::Step(Step { at, .. }) | Written::Object(PlanStep { at, .. })) = step;
+            if at < last {
+                return Err(failed(format!(
+                    "it is due at {at}, earlier than the step before it, at {last}: sort the steps by time"
+                )));
+            }
+            last = at;
+            steps.push(step);
+        }
+        Ok(steps)
+    }
+
+    fn step(&mut self, parts: Vec<Value>) -> Result<Written, String> {
+        let (at, event, fault) = match &parts[..] {
+            [at, Value::String(text)] => return self.in_notation(time(at)?, text).map(Written::Step),
+            [_, Value::String(event), Value::String(text)] => {
+                return Err(format!(
+                    "the event is part of the fault: write \"{text}@{}\"",
+                    typed::name(event)
+                ));
+            }
+            [at, fault] => (at, None, fault),
+            [at, event, fault] => (at, Some(event), fault),
+            _ => return Err(format!("a step has the 2 parts [time, fault], not {}", parts.len())),
+        };
+
+        let step = PlanStep {
+            at: time(at)?,
+            when: event.cloned().map(old_steps::awaited_event).transpose()?,
+            intent: old_steps::read_intent(fault.clone()).map_err(|error| error.to_string())?,
+        };
+        self.nodes.map_or(Ok(()), |nodes| old_steps::check(&step, nodes))?;
+        Ok(Written::Object(step))
+    }
+
+    fn in_notation(&mut self, at: Time, text: &str) -> Result<Step, String> {
+        // A definition may have a fault that is called so.
+        let is_repair = |word: &str| typed::name(word) == REPAIR;
+        match text
+            .split_once(':')
+            .filter(|(word, _)| is_repair(word))
+            .map(|(_, kind)| self.registry.kind(kind))
+        {
+            Some(Ok(kind)) => return Ok(Step::repair(at, &kind)),
+            Some(Err(error)) if self.registry.kind(REPAIR).is_err() => {
+                return Err(format!("a repair names only a kind, as in repair:kill: {error}"));
+            }
+            _ => {}
+        }
+
+        let choices = self.registry.parse(text).map_err(|error| error.to_string())?;
+        for request in &choices {
+            if request.weight != 1 || request.lasting.is_some() {
+                return Err(format!(
+                    "{text}: in a plan, a fault comes once and lasts until its repair; remove weight and lasting"
+                ));
+            }
+            self.nodes.map_or(Ok(()), |nodes| request.intent.check_nodes(nodes))?;
+        }
+
+        let request = self.rng.pick(&choices).ok_or("it selects no node")?;
+        Ok(Step { at, when: request.when, action: Action::Inject(request.draw_once(&mut self.rng)) })
+    }
+}
+
+/// Reads a number of seconds or nanoseconds, or a duration such as "2.5s".
+fn time(value: &Value) -> Result<Time, String> {
+    let wrong =
+        || format!("{value} is not a time: write a number of seconds, or a duration such as \"2.5s\"");
+    match value {
+        Value::Number(number) => match (number.as_u64(), number.as_f64()) {
+            (_, Some(seconds)) if (0.0..SECONDS_BELOW).contains(&seconds) => {
+                Ok(Time::ZERO + Duration::from_secs_f64(seconds))
+            }
+            (Some(nanoseconds), _) => Ok(Time(nanoseconds)),
+            // Other programs write large integers as 2.5e9.
+            (None, Some(nanoseconds)) if nanoseconds > 0.0 && nanoseconds < 1e18 => {
+                Ok(Time(nanoseconds as u64))
+            }
+            _ => Err(wrong()),
+        },
+        Value::String(text) => crate::duration(text).map(|span| Time::ZERO + span),
+        _ => Err(wrong()),
+    }
+}
+
+/// Returns the line on which `part` begins in `text`, from 1.
+fn line_of(text: &str, part: &str) -> usize {
+    let offset = (part.as_ptr() as usize).saturating_sub(text.as_ptr() as usize).min(text.len());
+    text.as_bytes()[..offset].iter().filter(|byte| **byte == b'\n').count() + 1
+}
+
+/// Returns a time as [`time`] reads it.
+fn written_time(at: Time) -> Value {
+    // The number alone would be read as seconds.
+    let is_ambiguous = at.0 > 0 && (at.0 as f64) < SECONDS_BELOW;
+    if is_ambiguous { format!("{}ns", at.0).into() } else { at.0.into() }
+}
+
+/// Nodes have their numbers, so that the plan can be read without the roles of its system.
+impl Serialize for Step {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Recorded {
+            #[serde(serialize_with = "history::own_fault::write_fault")]
+            fault: history::Fault,
+        }
+
+        let at = written_time(self.at);
+        match &self.action {
+            Action::Inject(intent) => {
+                (at, Registry::default().print(&Request { when: self.when, ..intent.clone().into() }))
+                    .serialize(output)
+            }
+            Action::Exact(Fault::Repair(kind)) => (at, format!("{REPAIR}:{kind}")).serialize(output),
+            Action::Exact(fault) => (at, Recorded { fault: fault.clone().into() }).serialize(output),
+        }
+    }
+}
+
+// The released types read both spellings, and write the one with which they were released.
+
+impl From<Written> for PlanStep {
+    fn from(written: Written) -> PlanStep {
+        match written {
+            Written::Step(step) => (&step).into(),
+            Written::Object(step) => step,
+        }
+    }
+}
+
+impl crate::Plan {
+    /// Parses the text of a `plan.json` and checks it for a cluster of `nodes` nodes.
+    ///
+    /// # Errors
+    /// If the plan is invalid: with the number of the step, its line, and the reason.
+    pub fn read(text: &str, nodes: u16) -> Result<crate::Plan, String> {
+        let reader =
+            Reader { registry: &Registry::of_any_definition(), nodes: Some(nodes), rng: Rng::new(0) };
+        Ok(crate::Plan(reader.read(text)?.into_iter().map(PlanStep::from).collect()))
+    }
+}
+
+impl<'de> Deserialize<'de> for PlanStep {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<PlanStep, D::Error> {
+        let mut reader = Reader { registry: &Registry::of_any_definition(), nodes: None, rng: Rng::new(0) };
+        reader.step(Vec::deserialize(input)?).map(PlanStep::from).map_err(D::Error::custom)
+    }
+}
+
+impl Serialize for PlanStep {
+    fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
+        let may_be_newer =
+            matches!(self.intent, Intent::Damage { .. } | Intent::Fault(history::Fault::Damage { .. }));
+        if may_be_newer && matches!(Step::from(self).action.kind(), Kind::Named(_)) {
+            return Step::from(self).serialize(output);
+        }
+
+        let (at, intent) = (written_time(self.at), old_steps::Written(&self.intent));
+        match self.when {
+            Some(event) => (at, event, intent).serialize(output),
+            None => (at, intent).serialize(output),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::faults::FAULT_TYPES;
+    use crate::schedule::Schedule;
+    use cluster::Roles;
+
+    fn registry() -> Registry {
+        let roles = Roles::new([("db".to_owned(), 3), ("app".to_owned(), 2)]);
+        Registry::new([("upgrade".to_owned(), "all".to_owned())].into(), vec!["saved".to_owned()], roles)
+    }
+
+    fn read(text: &str) -> Result<Plan, String> {
+        Plan::read(text, &registry(), 5, Rng::new(1))
+    }
+
+    #[test]
+    fn a_drawn_plan_is_read_back_unchanged_also_through_the_released_type() {
+        let mut faults: Vec<Request> = FAULT_TYPES.iter().map(Request::any).collect();
+        for fault in
+            ["upgrade", "kill@saved", "partition:flap", "partition:clients/app", "pause@received:vote"]
+        {
+            faults.extend(registry().parse(fault).unwrap());
+        }
+
+        for seed in 0..20 {
+            let schedule = Schedule::new(faults.clone(), Duration::from_secs(2));
+            let plan = schedule.plan(Duration::from_secs(120), Rng::new(seed)).unwrap();
+            assert_eq!(read(&plan.to_json()).as_ref(), Ok(&plan));
+
+            let released = crate::Plan::read(&plan.to_json(), 5).unwrap();
+            assert_eq!(read(&serde_json::to_string(&released).unwrap()), Ok(plan));
+        }
+    }
+
+    #[test]
+    fn the_steps_of_older_releases_mean_the_same_as_the_notation() {
+        for (old, new) in [
+            (r#"{"partition": "majorities_ring"}"#, "partition:ring"),
+            (r#""new_leader", {"partition": {"isolate": "subject"}}"#, "partition@new-leader"),
+            (
+                r#"{"partition": {"grudge": {"1": [2, 3], "4": [65535]}}}"#,
+                "partition:drop=n2+n3/n1:drop=clients/app1",
+            ),
+            (r#"{"flap": {"every_ms": 200, "times": 20}}"#, "partition:flap=200ms:times=20"),
+            (
+                r#"{"restart": {"of": {"these": [2]}, "times": 5, "down_ms": 50, "up_ms": 300}}"#,
+                "kill:loop:n2:times=5:down=50ms:up=300ms",
+            ),
+            (r#"{"power_cut": {"of": "one", "unsynced": "torn"}}"#, "crash:torn"),
+            (
+                r#"{"packets": {"of": "all", "packets": {"delay_ms": 50, "hold": true}}}"#,
+                "packets:delay=50ms:hold=true",
+            ),
+            (r#"{"clock": {"of": "one", "jump_ms": -4096, "rate_ppm": 1000000}}"#, "clock:jump=-4096ms"),
+            (r#"{"clock": {"of": "one", "jump_ms": 5, "rate_ppm": 900000}}"#, "clock:skew:by=5ms:rate=0.9"),
+            (
+                r#"{"pressure": {"of": "one", "pressure": {"memory": {"spare_kib": 512}}}}"#,
+                "pressure:memory=512KiB",
+            ),
+            (
+                r#"{"damage": {"of": "one", "damage": {"flip_bit": {"file": "wal"}}}}"#,
+                "damage:flip-bit:file=wal",
+            ),
+            (r#"{"members": {"replace": "primaries"}}"#, "members:replace:primaries"),
+            (r#"{"own": {"name": "upgrade", "of": "all"}}"#, "upgrade"),
+            (r#"{"received": "saved"}, {"pause": "subject"}"#, "pause@saved"),
+            (r#"{"repair_own": "upgrade"}"#, "repair:upgrade"),
+            (r#"{"fault": {"repair": {"kind": "kill"}}}"#, "Repair: Kill"),
+        ] {
+            assert_eq!(
+                read(&format!("[[1, {old}]]")).unwrap(),
+                read(&format!("[[1, {new:?}]]")).unwrap(),
+                "{new}"
+            );
+        }
+    }
+
+    #[test]
+    fn mistakes_name_the_step_and_a_remedy() {
+        for (step, expected) in [
+            (r#""kil:one""#, "unknown kind of fault \"kil\""),
+            (r#""kill:n6""#, "n6 is not in a cluster of 5 nodes"),
+            (r#""kill:lasting=1s""#, "remove weight and lasting"),
+            (r#""repair:kill:n1""#, "a repair names only a kind"),
+            (r#""new_leader", "kill""#, "write \"kill@new-leader\""),
+        ] {
+            let error = read(&format!("[\n[1, {step}]]")).unwrap_err();
+            assert!(error.starts_with("step 1 (line 2): ") && error.contains(expected), "{step}: {error}");
+        }
+    }
+
+    #[test]
+    fn the_examples_of_the_manual_are_valid() {
+        let page = include_str!("../../../docs/reference/plans.md");
+        let examples: Vec<&str> = page
+            .split("```json")
+            .skip(1)
+            .filter_map(|block| block.split_once('\n')?.1.split("```").next())
+            .collect();
+
+        assert!(examples.len() >= 3);
+        examples.iter().for_each(|example| assert!(!read(example).unwrap().0.is_empty()));
+    }
+}

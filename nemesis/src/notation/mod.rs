@@ -1,0 +1,193 @@
+//! The notation of faults on the command line, in nemesis files and in plans: `kill:loop:primaries:times=3@new-leader`.
+//!
+//! A fault is a kind, then any words, each after a colon, and then `@` and a trigger. A word is a variant, a selector of nodes, or a
+//! parameter with its value. The descriptions in [`FAULT_TYPES`] say which variants and parameters there are.
+
+mod list;
+mod nodes;
+mod values;
+mod words;
+
+pub use list::{AT_END, FaultList, Selection};
+pub(crate) use nodes::sides;
+
+use crate::Selector;
+use crate::faults::{self, FAULT_TYPES};
+use crate::parameters::Setting;
+use crate::request::Request;
+use cluster::Roles;
+use history::internal::{End, Kind, Trigger};
+use history::{AwaitedEvent, typed};
+use std::collections::BTreeMap;
+use std::fmt::{self, Write};
+use words::Words;
+
+/// The words that faults can have for one system: Tribunal's kinds, and the faults, triggers and roles of its definition.
+#[derive(Debug, Clone, Default)]
+pub struct Registry {
+    /// The name of each fault of the definition, with the words that choose its nodes if the user adds none.
+    own: BTreeMap<String, String>,
+    triggers: Vec<String>,
+    roles: Roles,
+    /// Whether unknown names are taken for those of a definition that is not at hand.
+    accepts_any_name: bool,
+}
+
+/// Why the text of a fault was refused.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FaultError {
+    /// It begins with a name that is no kind of fault.
+    UnknownKind {
+        /// That name.
+        name: String,
+        /// The names of all kinds.
+        known: Vec<String>,
+    },
+    /// Something else is wrong. The text says what, and in which fault.
+    Invalid(String),
+}
+
+impl Registry {
+    /// Creates the registry of a definition. `own` has the name of each of its faults, with the words that choose the nodes by default.
+    pub fn new(own: BTreeMap<String, String>, triggers: Vec<String>, roles: Roles) -> Registry {
+        Registry { own, triggers, roles, accepts_any_name: false }
+    }
+
+    /// Creates a registry for reading a stored plan without its definition.
+    pub(crate) fn of_any_definition() -> Registry {
+        Registry { accepts_any_name: true, ..Registry::default() }
+    }
+
+    /// Returns all kinds of faults: Tribunal's, and then those of the definition.
+    pub fn kinds(&self) -> impl Iterator<Item = Kind> {
+        let built_in = FAULT_TYPES.iter().map(|description| Kind::built_in(description.name));
+        built_in.chain(self.own.keys().cloned().map(Kind::Own))
+    }
+
+    /// Returns the kind with this name.
+    ///
+    /// # Errors
+    /// If there is none.
+    pub fn kind(&self, name: &str) -> Result<Kind, FaultError> {
+        let name = typed::name(name);
+        // The definition comes last, and wins: it may be older than a kind of the same name.
+        match self.kinds().filter(|kind| kind.name() == name).last() {
+            Some(kind) => Ok(kind),
+            None if self.accepts_any_name && !name.is_empty() => Ok(Kind::Own(name)),
+            None => Err(FaultError::UnknownKind {
+                name,
+                known: self.kinds().map(|kind| kind.to_string()).collect(),
+            }),
+        }
+    }
+
+    /// Parses one fault. There are several requests if a selector applies within a role, as in `kill:app:one`: one for each choice of
+    /// neighbouring nodes.
+    ///
+    /// # Errors
+    /// If a word is unknown, or words contradict each other.
+    pub fn parse(&self, text: &str) -> Result<Vec<Request>, FaultError> {
+        let text = text.trim();
+        let (fault, trigger) =
+            text.split_once('@').map_or((text, None), |(fault, trigger)| (fault, Some(trigger)));
+        let (name, rest) = fault.split_once(':').map_or((fault, None), |(name, rest)| (name, Some(rest)));
+        let kind = self.kind(name)?;
+
+        let requests = || {
+            let when = trigger.map(|trigger| self.parse_trigger(trigger)).transpose()?;
+            // A fault that waits for a trigger hits the node at which that happens.
+            let usual_nodes = self.own.get(kind.name()).filter(|words| when.is_none() && !words.is_empty());
+
+            let mut words = Words::new(Request { when, ..faults::any(kind).into() }, &self.roles);
+            rest.into_iter().flat_map(|rest| rest.split(':')).try_for_each(|word| words.add(word))?;
+            if let Some(usual) = usual_nodes.filter(|_| !words.has_nodes()) {
+                usual.split(':').try_for_each(|word| words.add(word))?;
+            }
+            words.finish()
+        };
+        requests().map_err(|why| FaultError::Invalid(format!("{text}: {why}")))
+    }
+
+    fn parse_trigger(&self, text: &str) -> Result<Trigger, String> {
+        let name = typed::name(text);
+        // Protocols name their messages, so these are not respelt.
+        let event = if name.contains(':') { text.trim() } else { &name }.parse::<AwaitedEvent>();
+        match event {
+            Ok(event) => Ok(self.trigger(event.into())),
+            Err(_) if self.accepts_any_name || self.triggers.contains(&name) => {
+                name.parse().map(Trigger::Log)
+            }
+            Err(why) => Err(self.triggers.iter().fold(why, |known, name| format!("{known}, {name}"))),
+        }
+    }
+
+    /// Returns the trigger that is meant. Older files have a trigger of the definition as a message with its name.
+    pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
+        let Trigger::Message(kind) = written else { return written };
+        let own = self.triggers.iter().find(|name| **name == kind.to_string());
+        own.and_then(|name| name.parse().ok()).map_or(written, Trigger::Log)
+    }
+
+    /// Writes a request as [`Registry::parse`] reads it.
+    pub fn print(&self, request: &Request) -> String {
+        let intent = &request.intent;
+        let mut text = intent.kind.to_string();
+
+        // Links say themselves which variant they are.
+        let main = intent.variant.and_then(|variant| variant.main);
+        if let Some(variant) = intent.variant.filter(|_| intent.parameters.links().is_none()) {
+            let value = main.and_then(|main| Some(values::print(main.unit, intent.parameters.get(main)?)));
+            let _ = write!(
+                text,
+                ":{}{}",
+                variant.name,
+                value.map(|value| format!("={value}")).unwrap_or_default()
+            );
+        }
+
+        let _ = match &intent.of {
+            Some(Selector::These(these)) => {
+                write!(text, ":{}", nodes::print(these.iter().copied().map(End::Node), &self.roles))
+            }
+            Some(rule) => write!(text, ":{rule}"),
+            None => Ok(()),
+        };
+
+        let others =
+            intent.description.parameters.iter().filter(|it| main.is_none_or(|main| main.name != it.name));
+        for parameter in others {
+            let _ = match intent.parameters.get(parameter) {
+                Some(Setting::Links(links)) => {
+                    write!(text, ":{}", nodes::print_links(parameter, links, &self.roles))
+                }
+                Some(setting) => {
+                    write!(text, ":{}={}", parameter.name, values::print(parameter.unit, setting))
+                }
+                None => Ok(()),
+            };
+        }
+
+        text.extend((request.weight != 1).then(|| format!(":{}={}", words::WEIGHT, request.weight)));
+        text.extend(
+            request.lasting.map(|range| format!(":{}={}", words::LASTING, values::print_durations(range))),
+        );
+        text.extend(request.when.map(|trigger| format!("@{trigger}")));
+        text
+    }
+}
+
+impl fmt::Display for FaultError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            FaultError::UnknownKind { name, known } => {
+                write!(f, "unknown kind of fault {name:?}; known: {}", known.join(", "))
+            }
+            FaultError::Invalid(why) => f.write_str(why),
+        }
+    }
+}
+
+impl std::error::Error for FaultError {}
+
+#[cfg(test)]
+mod tests;

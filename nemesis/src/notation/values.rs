@@ -1,0 +1,133 @@
+//! The values of parameters in the notation: numbers with their units, ranges such as `3..8`, and names.
+
+use crate::DurationRange;
+use crate::parameters::{NumberRange, Parameter, Setting, Unit};
+use history::typed;
+use std::time::Duration;
+
+/// The value of a flag that is set.
+pub const TRUE: &str = "true";
+
+/// What stands between the lowest and the highest value.
+const RANGE: &str = "..";
+
+/// The characters of a file name that would end it, each with what stands for it. The last one begins the others.
+const ESCAPES: [(&str, &str); 5] = [(":", "%3A"), (",", "%2C"), ("@", "%40"), (" ", "%20"), ("%", "%25")];
+
+/// Reads the value of a parameter that names no links.
+pub fn parse(parameter: &Parameter, text: &str) -> Result<Setting, String> {
+    let Parameter { name, unit, allowed, .. } = *parameter;
+    match unit {
+        Unit::Message => return text.parse().map(Setting::Message),
+        Unit::File if text.is_empty() => return Err(format!("{name} is empty: name a file, or remove it")),
+        Unit::File => {
+            let file =
+                ESCAPES.iter().fold(text.to_owned(), |file, (plain, escaped)| file.replace(escaped, plain));
+            return Ok(Setting::File(file));
+        }
+        _ => {}
+    }
+
+    let (low, high) = low_and_high(text, |text| parse_number(unit, text))?;
+    if low < allowed.low || high > allowed.high {
+        let [least, most] = [allowed.low, allowed.high].map(|number| print_number(unit, number));
+        return Err(format!("{name} must be {least} to {most}, not {text}"));
+    }
+    Ok(Setting::Numbers(NumberRange { low, high }))
+}
+
+/// Writes a value that names no links.
+pub fn print(unit: Unit, setting: &Setting) -> String {
+    match setting {
+        Setting::Numbers(NumberRange { low, high }) => {
+            print_range(*low, *high, |number| print_number(unit, number))
+        }
+        Setting::Message(kind) => kind.to_string(),
+        Setting::File(file) => {
+            ESCAPES.iter().rfold(file.clone(), |file, (plain, escaped)| file.replace(plain, escaped))
+        }
+        Setting::Links(_) => String::new(),
+    }
+}
+
+pub fn parse_durations(text: &str) -> Result<DurationRange, String> {
+    low_and_high(text, crate::duration).map(|(low, high)| DurationRange { low, high })
+}
+
+pub fn print_durations(DurationRange { low, high }: DurationRange) -> String {
+    print_range(low, high, |span: Duration| match span.subsec_nanos() % 1_000_000 {
+        0 => format!("{}ms", span.as_millis()),
+        _ => format!("{}ns", span.as_nanos()),
+    })
+}
+
+/// Reads one value, or the lowest and the highest.
+fn low_and_high<T: PartialOrd>(
+    text: &str,
+    read: impl Fn(&str) -> Result<T, String>,
+) -> Result<(T, T), String> {
+    let (low, high) = text.split_once(RANGE).unwrap_or((text, text));
+    let (low, high) = (read(low.trim())?, read(high.trim())?);
+    if low <= high {
+        Ok((low, high))
+    } else {
+        Err(format!("in {text}, the highest value is below the lowest"))
+    }
+}
+
+fn print_range<T: PartialEq>(low: T, high: T, print: impl Fn(T) -> String) -> String {
+    if low == high { print(low) } else { format!("{}{RANGE}{}", print(low), print(high)) }
+}
+
+fn parse_number(unit: Unit, text: &str) -> Result<i64, String> {
+    let whole = |text: &str| typed::whole_number(text).and_then(|number| i64::try_from(number).ok());
+    let (number, expected) = match unit {
+        Unit::Milliseconds => return milliseconds(text),
+        Unit::Permille => (
+            text.strip_suffix('%').and_then(|percent| scaled(percent, 10.0)),
+            "a share in steps of 0.1%, such as 20%",
+        ),
+        Unit::Rate => {
+            let rate = text.parse::<f64>().ok().filter(|rate| rate.is_finite());
+            (rate.map(|rate| (rate * 1e6).round() as i64), "a rate such as 0.2 or 5")
+        }
+        Unit::Kibibytes => {
+            let lower = text.to_lowercase();
+            let of_mebibytes = || scaled(lower.strip_suffix("mib")?, 1024.0);
+            (
+                lower.strip_suffix("kib").and_then(whole).or_else(of_mebibytes),
+                "an amount such as 512KiB or 2MiB",
+            )
+        }
+        Unit::Flag => (text.parse::<bool>().ok().map(i64::from), "true or false"),
+        _ => (whole(text), "a whole number"),
+    };
+    number.ok_or_else(|| format!("{text:?} is not {expected}"))
+}
+
+/// Returns a decimal number times `factor`, if that is a whole number.
+fn scaled(text: &str, factor: f64) -> Option<i64> {
+    let product = text.trim().parse::<f64>().ok()? * factor;
+    typed::whole_float(product.round()).filter(|_| (product - product.round()).abs() < 1e-6)
+}
+
+fn milliseconds(text: &str) -> Result<i64, String> {
+    let (sign, rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
+    let span = crate::duration(rest)?;
+
+    // A number of seconds such as 0.3 is a nanosecond off.
+    let nanoseconds = span.as_nanos() + 1;
+    let whole = i64::try_from(nanoseconds / 1_000_000).ok().filter(|_| nanoseconds % 1_000_000 <= 2);
+    whole.map(|ms| sign * ms).ok_or_else(|| format!("{text:?} is not a whole number of milliseconds"))
+}
+
+fn print_number(unit: Unit, number: i64) -> String {
+    match unit {
+        Unit::Milliseconds => format!("{number}ms"),
+        Unit::Permille => format!("{}%", number as f64 / 10.0),
+        Unit::Rate => (number as f64 / 1e6).to_string(),
+        Unit::Kibibytes => format!("{number}KiB"),
+        Unit::Flag => (number != 0).to_string(),
+        _ => number.to_string(),
+    }
+}

@@ -1,0 +1,202 @@
+//! The parameters of faults, such as the size of a clock jump.
+
+use history::internal::End;
+use history::{Link, MessageKind, Rng};
+use serde_json::{Value as Json, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The description of a parameter of a kind of fault.
+#[derive(Debug, Clone, Copy)]
+pub struct Parameter {
+    /// What precedes `=` in the notation.
+    pub name: &'static str,
+    /// What it means, for help and the manual.
+    pub help: &'static str,
+    /// What its values are, and how they are written.
+    pub unit: Unit,
+    /// The numbers that a user may give.
+    pub allowed: NumberRange,
+    /// The variants that have it. An empty name stands for the kind without a variant.
+    pub variants: &'static [&'static str],
+}
+
+/// What the values of a parameter are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unit {
+    /// A whole number.
+    Count,
+    /// A duration, written as `200ms`. It may be negative.
+    Milliseconds,
+    /// Thousandths, written as `20%`.
+    Permille,
+    /// A factor in parts per million, written as `0.8`.
+    Rate,
+    /// An amount of memory, written as `512KiB`.
+    Kibibytes,
+    /// `true` as 1, or `false` as 0.
+    Flag,
+    /// A kind of messages.
+    Message,
+    /// The path of a file.
+    File,
+    /// Directed links, written as `SENDERS/RECEIVERS`.
+    Links,
+}
+
+/// A range of numbers, from which a random one is drawn for each fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NumberRange {
+    /// The lowest number.
+    pub low: i64,
+    /// The highest number, at least `low`.
+    pub high: i64,
+}
+
+/// Directed links, each as its sending and its receiving end.
+pub type Links = BTreeSet<(End, End)>;
+
+/// The value of a parameter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Setting {
+    /// One number, or a range to draw from.
+    Numbers(NumberRange),
+    /// A kind of messages.
+    Message(MessageKind),
+    /// The path of a file.
+    File(String),
+    /// Directed links.
+    Links(Links),
+}
+
+/// The parameters that are set for one fault, by name.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Parameters(BTreeMap<&'static str, Setting>);
+
+impl Parameter {
+    /// Describes a parameter that may be 0 to [`u32::MAX`] if it is a number.
+    pub const fn new(name: &'static str, unit: Unit, help: &'static str) -> Parameter {
+        Parameter { name, help, unit, allowed: NumberRange::new(0, u32::MAX as i64), variants: &[] }
+    }
+
+    /// Limits its numbers.
+    #[must_use]
+    pub const fn within(self, low: i64, high: i64) -> Parameter {
+        Parameter { allowed: NumberRange::new(low, high), ..self }
+    }
+
+    /// Sets the variants that have it.
+    #[must_use]
+    pub const fn of(self, variants: &'static [&'static str]) -> Parameter {
+        Parameter { variants, ..self }
+    }
+}
+
+impl NumberRange {
+    pub(crate) const fn new(low: i64, high: i64) -> NumberRange {
+        NumberRange { low, high }
+    }
+
+    pub(crate) fn draw(self, rng: &mut Rng) -> i64 {
+        let width = self.high.abs_diff(self.low).saturating_add(1);
+        self.low.saturating_add_unsigned(rng.below(width.max(1)))
+    }
+}
+
+impl From<i64> for Setting {
+    fn from(number: i64) -> Setting {
+        Setting::Numbers(NumberRange::new(number, number))
+    }
+}
+
+impl Setting {
+    /// Returns a drawn value as a history has it. Numbers are in the unit of their parameter.
+    pub(crate) fn recorded(&self) -> Json {
+        match self {
+            Setting::Numbers(range) => json!(range.low),
+            Setting::Message(kind) => json!(kind),
+            Setting::File(file) => json!(file),
+            Setting::Links(links) => {
+                links.iter().map(|(from, to)| json!(Link::between(*from, *to))).collect()
+            }
+        }
+    }
+
+    /// Reads what [`Setting::recorded`] has returned.
+    pub(crate) fn of_recorded(unit: Unit, value: &Json) -> Option<Setting> {
+        Some(match unit {
+            Unit::Message => Setting::Message(value.as_str()?.parse().ok()?),
+            Unit::File => Setting::File(value.as_str()?.to_owned()),
+            Unit::Links => {
+                let links: Vec<Link> = serde_json::from_value(value.clone()).ok()?;
+                Setting::Links(links.iter().map(|link| link.ends().into()).collect())
+            }
+            _ => value.as_i64()?.into(),
+        })
+    }
+}
+
+impl Parameters {
+    /// Returns whether no parameter is set.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns each parameter that is set, in the order of their names.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, &Setting)> {
+        self.0.iter().map(|(name, setting)| (*name, setting))
+    }
+
+    /// Sets a parameter, and returns its earlier value.
+    pub fn set(&mut self, parameter: &Parameter, setting: impl Into<Setting>) -> Option<Setting> {
+        self.0.insert(parameter.name, setting.into())
+    }
+
+    /// Returns the value of a parameter, if it is set.
+    pub fn get(&self, parameter: &Parameter) -> Option<&Setting> {
+        self.0.get(parameter.name)
+    }
+
+    /// Returns the numbers that are given for a parameter.
+    pub fn range(&self, parameter: &Parameter) -> Option<NumberRange> {
+        if let Setting::Numbers(range) = self.get(parameter)? { Some(*range) } else { None }
+    }
+
+    /// Returns a number that has been drawn; zero if the fault does not have it, or if it does not fit into `N`.
+    pub fn number<N: TryFrom<i64> + Default>(&self, parameter: &Parameter) -> N {
+        self.range(parameter).and_then(|range| N::try_from(range.low).ok()).unwrap_or_default()
+    }
+
+    /// Returns the kind of messages to which the fault is limited, if any.
+    pub fn message(&self) -> Option<MessageKind> {
+        self.0
+            .values()
+            .find_map(|setting| if let Setting::Message(kind) = setting { Some(*kind) } else { None })
+    }
+
+    /// Returns the file that the fault names, if any.
+    pub fn file(&self) -> Option<&str> {
+        self.0
+            .values()
+            .find_map(|setting| if let Setting::File(file) = setting { Some(&**file) } else { None })
+    }
+
+    /// Returns the links that the fault names, if any.
+    pub fn links(&self) -> Option<&Links> {
+        self.0
+            .values()
+            .find_map(|setting| if let Setting::Links(links) = setting { Some(links) } else { None })
+    }
+
+    /// Replaces each range by one of its numbers. Single numbers use no randomness.
+    #[must_use]
+    pub fn drawn(mut self, rng: &mut Rng) -> Parameters {
+        for setting in self.0.values_mut() {
+            if let Setting::Numbers(range) = *setting
+                && range.low < range.high
+            {
+                *setting = range.draw(rng).into();
+            }
+        }
+        self
+    }
+}

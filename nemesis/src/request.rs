@@ -1,0 +1,135 @@
+//! Requests: the faults that a user wants, before the seed has chosen their times and details.
+
+use crate::description::{Draw, FaultType};
+use crate::intent::Intent;
+use crate::{DurationRange, Selector};
+use history::internal::Trigger;
+use history::{MessageKind, Rng};
+use std::time::Duration;
+
+/// The time for which a series is drawn if nothing says when it is repaired.
+const USUAL_DURATION: Duration = Duration::from_secs(5);
+
+/// A fault that the user has requested, such as `kill:primaries@started`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Request {
+    /// The fault. What it leaves open is drawn for each injection.
+    pub intent: Intent,
+    /// What it waits for; `None` to inject it at a random time. Its nodes are by default the one at which that happens.
+    pub when: Option<Trigger>,
+    /// How often it is injected, relative to the others; at least 1.
+    pub weight: u32,
+    /// Its duration; `None` for the one that applies to all faults.
+    pub lasting: Option<DurationRange>,
+}
+
+impl From<Intent> for Request {
+    fn from(intent: Intent) -> Request {
+        Request { intent, when: None, weight: 1, lasting: None }
+    }
+}
+
+impl Request {
+    /// Requests any fault of one of Tribunal's kinds.
+    pub fn any(description: &'static FaultType) -> Request {
+        Intent::new(description).into()
+    }
+
+    /// Returns the same request, which waits for a trigger.
+    #[must_use]
+    pub fn at(self, trigger: Trigger) -> Request {
+        Request { when: Some(trigger), ..self }
+    }
+
+    /// Returns whether this fault selects leaders or waits for a new one.
+    pub fn needs_leader(&self) -> bool {
+        self.intent.of == Some(Selector::Primaries) || self.when == Some(Trigger::NewLeader)
+    }
+
+    /// Returns the kinds of messages that this fault waits for or affects.
+    pub fn messages(&self) -> impl Iterator<Item = MessageKind> + use<> {
+        let awaited = if let Some(Trigger::Message(kind)) = self.when { Some(kind) } else { None };
+        awaited.into_iter().chain(self.intent.parameters.message())
+    }
+
+    /// Checks that a cluster distinguishes the kinds of messages that this fault waits for or affects.
+    ///
+    /// # Errors
+    /// If it does not, with the kinds that it knows.
+    pub fn check_messages(&self, known: &[MessageKind]) -> Result<(), String> {
+        let Some(unknown) = self.messages().find(|kind| !known.contains(kind)) else { return Ok(()) };
+        if known.is_empty() {
+            return Err("only the simulator distinguishes messages; use --on sim".to_owned());
+        }
+
+        let known: Vec<String> = known.iter().map(MessageKind::to_string).collect();
+        Err(format!("this system has no message \"{unknown}\"; known: {}", known.join(", ")))
+    }
+
+    /// Checks that the parts of the request fit together.
+    ///
+    /// # Errors
+    /// If they contradict one another.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let Intent { kind, description, of, parameters, .. } = &self.intent;
+        let variant = self.intent.variant_name();
+
+        if let Some(of) = of.as_ref().filter(|_| !self.intent.takes_nodes()) {
+            return Err(format!("the variant {variant} takes no selector of nodes: remove \"{of}\""));
+        }
+        if *of == Some(Selector::Subject) && self.when.is_none() {
+            return Err("the selector subject needs an event to wait for, such as @new-leader".to_owned());
+        }
+        if self.weight == 0 {
+            return Err("a fault of weight 0 would never be injected; remove it".to_owned());
+        }
+
+        let mut given = description.parameters.iter().filter(|parameter| parameters.get(parameter).is_some());
+        if let Some(parameter) = given.find(|parameter| !parameter.variants.contains(&variant)) {
+            let named = |variant: &&str| {
+                if variant.is_empty() { kind.to_string() } else { format!("{kind}:{variant}") }
+            };
+            let others: Vec<String> = parameter.variants.iter().map(named).collect();
+            let (name, this) = (parameter.name, named(&variant));
+            return Err(format!(
+                "{name} does not apply to {this}: remove it, or use {}",
+                others.join(" or ")
+            ));
+        }
+
+        (description.check)(&self.intent)
+    }
+
+    /// Draws an intent that takes effect in any cluster, for a fault that lasts until the user repairs it.
+    pub fn draw_once(&self, rng: &mut Rng) -> Intent {
+        self.draw(true, USUAL_DURATION, rng)
+    }
+
+    /// Draws what the request leaves open, for a fault of the duration `lasting`. The first intent of each request in a plan
+    /// [`is_sure`](Draw::is_sure), so that every requested fault is tried at least once.
+    pub(crate) fn draw(&self, is_sure: bool, lasting: Duration, rng: &mut Rng) -> Intent {
+        let chosen = self.intent.of.clone().or_else(|| self.when.map(|_| Selector::Subject));
+        let is_open = chosen.is_none();
+        let of = chosen.unwrap_or_else(|| if is_sure { Selector::One } else { draw_selector(rng) });
+
+        // A fault that waits for an event is injected once, unless a series was requested.
+        let may_repeat = !is_sure && self.when.is_none() && lasting >= Duration::from_secs(1);
+        let draw = Draw { given: &self.intent, of, is_open, is_sure, may_repeat, lasting };
+        (self.intent.description.draw)(&draw, rng)
+    }
+
+    /// Returns an intent that is likely to cause the event for which this request waits, if a fault of the same kind can.
+    pub(crate) fn provocation(&self) -> Option<Intent> {
+        (self.intent.description.provoke)(&self.intent, self.when?)
+    }
+}
+
+fn draw_selector(rng: &mut Rng) -> Selector {
+    match rng.below(10) {
+        0..=1 => Selector::One,
+        2..=5 => Selector::Primaries,
+        6..=7 => Selector::Minority,
+        8 => Selector::Majority,
+        _ => Selector::All,
+    }
+}
