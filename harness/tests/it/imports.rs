@@ -1,4 +1,4 @@
-//! No folders of a crate import each other in a cycle.
+//! No folders of a crate import each other in a cycle, and no module imports one above it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,6 +8,17 @@ use syn::visit::{self, Visit};
 
 /// The names of a module, from the root of its crate.
 type Module = Vec<String>;
+
+/// Modules that only certain others may import: the folder of the crate, the module, and those others. The root of a crate may
+/// import everything.
+const IMPORTED_ONLY_BY: &[(&str, &str, &[&str])] = &[
+    // The warden removes the containers of a killed run.
+    ("targets/live", "platforms", &["warden"]),
+    ("targets/live", "faults", &["live_cluster", "lost_hosts"]),
+    ("targets/live", "cluster_state", &["faults", "live_cluster", "worker"]),
+    // Old names refer to everything, including the catalog.
+    ("checkers", "deprecated", &[]),
+];
 
 /// Collects the paths in a module that begin with `crate` or `super`. Tests do not count.
 struct Paths {
@@ -56,15 +67,20 @@ impl<'a> Visit<'a> for Paths {
     }
 }
 
+/// Returns the paths in its own crate that a module with this text imports.
+fn imports_of(module: &Module, text: &str) -> Vec<Module> {
+    let mut paths = Paths { module: module.clone(), found: Vec::new() };
+    paths.visit_file(&syn::parse_file(text).expect("it is Rust"));
+    paths.found
+}
+
 /// Returns the folders that import themselves through other folders beside them. `sources` has the text of each module.
 fn in_cycles(sources: &BTreeMap<Module, String>) -> BTreeSet<String> {
     let is_folder =
         |module: &[String]| sources.keys().any(|it| it.len() > module.len() && it.starts_with(module));
     let mut imports: BTreeSet<(Module, Module)> = BTreeSet::new();
     for (module, text) in sources {
-        let mut paths = Paths { module: module.clone(), found: Vec::new() };
-        paths.visit_file(&syn::parse_file(text).expect("it is Rust"));
-        for path in paths.found {
+        for path in imports_of(module, text) {
             let shared = module.iter().zip(&path).take_while(|(own, other)| own == other).count();
             let sides = module.get(..=shared).zip(path.get(..=shared));
             let folders = sides.filter(|(from, to)| is_folder(from) && is_folder(to));
@@ -115,6 +131,27 @@ fn no_folders_of_a_crate_import_each_other() {
         cycles.extend(in_cycles(&sources));
     }
     assert_eq!(cycles, Vec::<String>::new());
+}
+
+#[test]
+fn upper_modules_are_imported_only_by_those_that_are_listed() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    for (folder, upper, allowed) in IMPORTED_ONLY_BY {
+        let mut sources = BTreeMap::new();
+        read_modules(&root.join(folder).join("src"), &[], &mut sources);
+
+        let is_upper = |path: &Module| path.first().is_some_and(|name| name == upper);
+        let importers: BTreeSet<&str> = sources
+            .iter()
+            .filter(|(module, text)| !is_upper(module) && imports_of(module, text).iter().any(is_upper))
+            .filter_map(|(module, _)| module.first().map(String::as_str))
+            .collect();
+        assert_eq!(
+            importers,
+            allowed.iter().copied().collect(),
+            "the modules that import {upper} in {folder}"
+        );
+    }
 }
 
 #[test]

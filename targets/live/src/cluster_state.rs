@@ -1,65 +1,40 @@
-//! The state of a running cluster.
+//! The nodes and hosts of a running cluster, and its start.
 
-use crate::faults::client_links::ClientLinks;
-use crate::faults::clocks::ClockFaults;
-use crate::faults::data_corruption::DataCorruption;
-use crate::faults::disks::LossyDisks;
-use crate::faults::own::OwnFaults;
-use crate::faults::processes;
-use crate::faults::resource_limits::ResourceLimits;
+use crate::control::node_control::NodeControl;
 use crate::members::Members;
 use crate::message_logs;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
 use cluster::{ClusterEvent, HarnessError, NodeConfig, System};
-use history::{Call, CallId, Injection, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
+use history::{Call, CallId, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
-use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The state of a running cluster, which all its tasks share: hosts, nodes and faults.
+/// The state of a running cluster, which all its tasks share: hosts, nodes and members.
 pub struct ClusterState {
     /// The adapter of the system under test.
     pub system: Arc<dyn System>,
     /// The hosts that the nodes run on.
     pub hosts: Arc<dyn Hosts>,
+    /// Acts on the nodes' processes and disks, wherever they run.
+    pub control: Arc<dyn NodeControl>,
     /// The nodes, including spares, with their processes.
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
-    /// Changes the nodes' clocks, and records these faults.
-    pub clock_faults: Arc<ClockFaults>,
-    /// The nodes' lossy disks, which lose unsynced data on a power cut, if the cluster was started with them.
-    pub lossy_disks: LossyDisks,
-    /// Corrupts and restores the nodes' data files.
-    pub data_corruption: DataCorruption,
-    /// Limits the nodes' resources.
-    pub resource_limits: ResourceLimits,
-    /// The links of clients that are cut.
-    pub client_links: Mutex<ClientLinks>,
-    /// The faults of the user that are not repaired yet.
-    pub own_faults: Mutex<OwnFaults>,
     /// Which nodes are members of the cluster, and the membership change in progress.
     pub members: Members,
     /// The channel to the harness, for events such as fault results and unexpected exits.
     pub events: mpsc::Sender<ClusterEvent>,
-    /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot undo it before.
-    pub pausing: Arc<tokio::sync::Mutex<()>>,
-    /// For each node, a lock that is held while its lost host is restored.
-    restoring: BTreeMap<NodeId, tokio::sync::Mutex<()>>,
-    /// An error of the harness itself, until it is reported.
-    harness_error: Mutex<Option<HarnessError>>,
 }
 
 /// How much longer than one node a whole cluster may take to start and to elect a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node may stay down because the connection to its host is lost again whenever it was restored.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The advice if the system has data of an earlier run.
 const NOT_EMPTY: &str = "a history must begin with an empty system: remove the containers with their volumes and create \
                          them again";
@@ -69,7 +44,7 @@ const NO_LEADER: &str = "the probe `leader` in the system's definition must succ
 
 impl ClusterState {
     /// Creates the state of a cluster, and below `directory` a directory for each node. Starts no process. `ids` are all nodes,
-    /// and `spares` those of them that may join later. The random seeds of nodes and faults come from `rng`. With
+    /// and `spares` those of them that may join later. The random seeds of nodes come from `rng`. With
     /// `records_messages`, each node logs its messages. The harness receives `events`, such as unexpected exits.
     ///
     /// # Errors
@@ -104,35 +79,14 @@ impl ClusterState {
                 seed: rng.split(&format!("node {id}")).bits(),
             };
             prepare(&config)?;
+
             let (system, hosts) = (Arc::clone(&system), Arc::clone(&hosts));
             let log = node_directory.join("node.log");
             let node = Node::new(config, log, system, hosts, Arc::clone(&control), events.clone());
             nodes.insert(*id, Arc::new(node));
         }
-        Ok(ClusterState {
-            system,
-            hosts,
-            nodes,
-            clock_faults: Arc::new(ClockFaults::new(Arc::clone(&control))),
-            lossy_disks: LossyDisks::new(Arc::clone(&control), rng.split("disks")),
-            data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
-            resource_limits: ResourceLimits::new(control),
-            client_links: Mutex::default(),
-            own_faults: Mutex::default(),
-            members: Members::new(ids, spares),
-            events,
-            pausing: Arc::default(),
-            restoring: ids.iter().map(|id| (*id, tokio::sync::Mutex::default())).collect(),
-            harness_error: Mutex::default(),
-        })
-    }
 
-    /// Gives every node a lossy disk, which loses unsynced data on a power cut.
-    ///
-    /// # Errors
-    /// If one cannot be mounted. Those that were are unmounted when the state is dropped.
-    pub fn mount_disks(&self) -> Result<(), HarnessError> {
-        self.nodes.values().try_for_each(|node| self.lossy_disks.mount(node.id(), node.data_dir()))
+        Ok(ClusterState { system, hosts, control, nodes, members: Members::new(ids, spares), events })
     }
 
     /// Starts every node except the spares. Waits until all of them serve clients and, in a system with leaders, one is
@@ -146,19 +100,23 @@ impl ClusterState {
         for node in self.nodes.values().filter(|node| members.contains(&node.id())) {
             stages.entry(self.system.start_stage(node.id())).or_default().push(node);
         }
+
         // Nodes in containers exit if their status is not requested for some seconds, and other nodes may take longer to start.
         self.nodes.values().for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status())));
+
         let (count, limit) = (members.len(), self.system.start_timeout() + ELECTION_TIMEOUT);
         let mut deadline = Instant::now();
         for nodes in stages.values() {
             deadline = self.start_together(nodes, limit).await? + limit;
         }
+
         let initialized = self.system.initialize().await;
         let has_exited = |node: &&Arc<Node>| members.contains(&node.id()) && !node.state(ProcessState::runs);
         initialized.map_err(|why| match self.nodes.values().find(has_exited) {
             Some(node) => self.not_started(node, &format!("it exited after it was ready, and {why}")),
             None => HarnessError::new("initialise the cluster", why),
         })?;
+
         let deadline = deadline.max(Instant::now() + ELECTION_TIMEOUT);
         while self.system.has_leader() && self.primaries().is_empty() {
             if Instant::now() >= deadline {
@@ -172,6 +130,7 @@ impl ClusterState {
             }
             sleep(Duration::from_millis(10)).await;
         }
+
         let endpoint = |node: &Arc<Node>| Some((node.id(), node.endpoint()?.0));
         let serving = self.nodes.values().filter(|node| self.system.serves_clients(node.id()));
         let prepare = self.system.prepare(serving.filter_map(endpoint).collect());
@@ -184,12 +143,15 @@ impl ClusterState {
         };
         let prepared = timeout(limit, prepare).await.unwrap_or_else(too_late);
         prepared.map_err(|why| HarnessError::new("prepare the cluster", why))?;
+
+        // Only nodes that ran before the test can have old connections and old data.
         if !self.hosts.are_external() {
             return Ok(());
         }
         let hosts = Arc::clone(&self.hosts);
         let unaffected = spawn_blocking(move || hosts.unaffected_connections()).await.unwrap_or_default();
         unaffected.iter().for_each(|warning| tracing::warn!("{warning}"));
+
         match first_read {
             Some(read) => self.check_empty(&read).await,
             None => Ok(()),
@@ -205,6 +167,7 @@ impl ClusterState {
             let pid = pid.map_err(|why| self.not_started(node, &why.to_string()))?;
             started.extend(pid.map(|pid| (*node, pid)));
         }
+
         let last_start = Instant::now();
         for (node, pid) in started {
             // Many nodes on few processors get ready one after the other.
@@ -215,13 +178,13 @@ impl ClusterState {
 
     /// Describes why a node could not be started, with the end of its log.
     fn not_started(&self, node: &Node, why: &str) -> HarnessError {
-        // Existing containers of other systems run no program of Tribunal.
-        let runs_tribunal = self.hosts.are_external() && !self.system.starts_other_programs();
-        let advice = if runs_tribunal { crate::hosts::CONTAINERS_RUN_NODES } else { "" };
+        let is_reference_node = !self.system.starts_other_programs();
+        let advice = if is_reference_node { self.hosts.reference_node_advice() } else { "" };
         let log = match node.log_tail(5) {
             lines if lines.is_empty() => "its log is empty".to_owned(),
             lines => format!("its log ends:\n  {}", lines.join("\n  ")),
         };
+
         let error = HarnessError::new(format!("start node {}", node.id()), why);
         error.advise(format!("{advice}{log}"))
     }
@@ -257,71 +220,13 @@ impl ClusterState {
         let node = nodes.first().and_then(|id| self.nodes.get(id));
         let endpoint = node.and_then(|node| Some((node.id(), node.endpoint()?.0)));
         let (id, address) = endpoint.ok_or("no node serves clients")?;
+
         let call_id = CallId { process: ProcessId(u32::MAX), number: 0 };
         let client = timeout(LIMIT, self.system.connect(call_id.process, id, address)).await;
         let mut client = client.unwrap_or_else(|late| Err(late.into())).map_err(|why| why.to_string())?;
+
         let outcome = timeout(LIMIT, client.call(call_id, call)).await;
         outcome.map_err(|_| format!("{id} did not answer within {} s", LIMIT.as_secs()))
-    }
-
-    /// Reconnects to the host of each node that arrives on `lost`, and starts the node again, until the task is
-    /// cancelled. Nodes that were killed or had exited before stay down.
-    pub async fn reconnect(self: Arc<Self>, mut lost: UnboundedReceiver<NodeId>) {
-        let mut restoring = JoinSet::new();
-        while let Some(node) = lost.recv().await {
-            let cluster = Arc::clone(&self);
-            restoring.spawn(async move {
-                if let Err(error) = cluster.restore(node).await {
-                    *cluster.harness_error.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
-                }
-            });
-        }
-    }
-
-    /// Reconnects to the host of a node and starts the node again. If the connection is lost meanwhile, this begins again.
-    ///
-    /// # Errors
-    /// If the host cannot be reached, the connection does not last, or the node does not start although it lasts.
-    async fn restore(self: &Arc<Self>, id: NodeId) -> Result<(), HarnessError> {
-        let Some(restoring) = self.restoring.get(&id) else { return Ok(()) };
-        let _alone = restoring.lock().await;
-        if self.hosts.is_connected(id) {
-            // An earlier call has noticed this loss as well.
-            return Ok(());
-        }
-        let (begin, doing) = (Instant::now(), format!("restart {id} after a lost connection"));
-        while !self.hosts.is_connected(id) {
-            if begin.elapsed() > RESTORE_TIMEOUT {
-                let limit = RESTORE_TIMEOUT.as_secs();
-                let why = format!("for {limit} s, the connection was lost again and again");
-                return Err(HarnessError::new(doing, why));
-            }
-            let hosts = Arc::clone(&self.hosts);
-            let reached = spawn_blocking(move || hosts.reconnect(id)).await;
-            reached.map_err(|why| HarnessError::new(&doing, why))??;
-            // The exit status is unknown if the agent has killed the node because of the lost connection.
-            let was_down = |state: &ProcessState| state.killed || state.exit_status.is_some();
-            let was_down = self.nodes.get(&id).is_none_or(|node| node.state(was_down));
-            if !was_down
-                && self.members.roster(|roster| roster.has_member(id))
-                && let Injection::Doubtful(why) = processes::start(self, &[id]).await.await
-                && self.hosts.is_connected(id)
-            {
-                return Err(HarnessError::new(doing, why));
-            }
-        }
-        let outage = begin.elapsed().as_secs_f64();
-        tracing::warn!(
-            "{id}: reconnected to its host after {outage:.1} s; the node was down in the meantime, because \
-             its agent kills it when the connection is lost"
-        );
-        Ok(())
-    }
-
-    /// Removes and returns the error because of which a node could not be restarted after the connection to its host was lost;
-    /// `None` if there is none.
-    pub fn harness_error(&self) -> Option<HarnessError> {
-        self.harness_error.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     /// Returns the running nodes that last reported to be leader.
@@ -385,175 +290,13 @@ fn prepare(config: &NodeConfig) -> Result<(), HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hosts::LocalPlatform;
-    use crate::network::Network;
     use crate::node::EXIT_TIMEOUT;
-    use crate::platform::{ChildProcess, Endpoint, Platform};
-    use crate::sleeper::Sleeper;
-    use cluster::{Addresses, BoxFuture, Connecting, Framing, NodeCommand, NodeStatus, Ports};
-    use history::{CallKind, Value};
-    use std::io;
-    use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-    use std::process::Command;
-    use std::sync::atomic::{AtomicU32, Ordering};
-    use tokio::runtime::Runtime;
-
-    /// Hosts that are disconnected. After the first reconnect, the connection is lost again at once.
-    struct FlappingHosts {
-        hosts: Arc<dyn Hosts>,
-        reconnects: AtomicU32,
-        /// How often they will still report to be busy.
-        busy: AtomicU32,
-    }
-
-    impl Hosts for FlappingHosts {
-        fn placement(&self, node: NodeId) -> Placement {
-            self.hosts.placement(node)
-        }
-
-        fn is_connected(&self, _: NodeId) -> bool {
-            self.reconnects.load(Ordering::SeqCst) > 1
-        }
-
-        fn reconnect(&self, _: NodeId) -> Result<(), HarnessError> {
-            self.reconnects.fetch_add(1, Ordering::SeqCst);
-            Ok(())
-        }
-
-        fn is_busy(&self, _: NodeId) -> bool {
-            let is_busy = self.busy.load(Ordering::SeqCst) > 0;
-            self.busy.fetch_sub(u32::from(is_busy), Ordering::SeqCst);
-            is_busy
-        }
-
-        fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
-            if self.is_connected(node) {
-                self.hosts.spawn(node, command)
-            } else {
-                Err(io::Error::other("the host is disconnected"))
-            }
-        }
-
-        fn set_peer_address(&self, node: NodeId, peers: Option<SocketAddr>) {
-            self.hosts.set_peer_address(node, peers);
-        }
-
-        fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
-            self.hosts.open_endpoint(clients)
-        }
-
-        fn network(&self) -> &dyn Network {
-            self.hosts.network()
-        }
-    }
-
-    /// Creates a cluster of one node that sleeps for this number of seconds, and passes it with its events and its hosts to
-    /// `test`.
-    fn with_flapping_hosts(
-        seconds: u32,
-        test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<ClusterEvent>, &FlappingHosts),
-    ) {
-        let (directory, rng, id) = (tempfile::tempdir().unwrap(), Rng::new(1), NodeId(1));
-        let (system, place) = (Arc::new(Sleeper(seconds)), directory.path());
-        let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
-        let (reconnects, busy) = (AtomicU32::new(0), AtomicU32::new(0));
-        let hosts = Arc::new(FlappingHosts { hosts, reconnects, busy });
-        let (events, receiver) = mpsc::channel();
-        let shared = Arc::clone(&hosts);
-        let cluster = ClusterState::set_up(system, shared, (&[id], &[]), place, &rng, false, events);
-        test(&runtime, &Arc::new(cluster.unwrap()), &receiver, &hosts);
-    }
-
-    #[test]
-    fn a_node_is_restarted_even_if_its_connection_is_lost_twice() {
-        with_flapping_hosts(60, |runtime, cluster, _, _| {
-            runtime.block_on(cluster.restore(NodeId(1))).unwrap();
-            let node = &cluster.nodes[&NodeId(1)];
-            assert!(node.kill().unwrap().is_some(), "it runs");
-            runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-            node.join_thread();
-        });
-    }
-
-    #[test]
-    fn a_node_that_exited_before_its_connection_was_lost_stays_down() {
-        with_flapping_hosts(0, |runtime, cluster, events, hosts| {
-            let node = &cluster.nodes[&NodeId(1)];
-            let wait_for_exit = || {
-                runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-                node.join_thread();
-            };
-            hosts.reconnects.store(2, Ordering::SeqCst);
-            runtime.block_on(node.start(cluster.members.joined_cluster(NodeId(1)))).unwrap();
-            wait_for_exit();
-            hosts.reconnects.store(0, Ordering::SeqCst);
-            runtime.block_on(cluster.restore(NodeId(1))).unwrap();
-            wait_for_exit();
-            assert_eq!(events.try_iter().count(), 1, "it was started once");
-        });
-    }
-
-    #[test]
-    fn a_node_may_exit_late_while_its_host_is_busy() {
-        with_flapping_hosts(60, |runtime, cluster, _, hosts| {
-            let (node, limit) = (&cluster.nodes[&NodeId(1)], Duration::from_millis(10));
-            hosts.reconnects.store(2, Ordering::SeqCst);
-            runtime.block_on(node.start(cluster.members.joined_cluster(NodeId(1)))).unwrap();
-            hosts.busy.store(5, Ordering::SeqCst);
-            let begin = Instant::now();
-            assert!(runtime.block_on(node.wait_until_down(limit)).is_err(), "it was not killed");
-            assert!(hosts.busy.load(Ordering::SeqCst) == 0 && begin.elapsed() >= 4 * limit);
-            node.kill().unwrap();
-            runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-            node.join_thread();
-        });
-    }
-
-    /// Provides the other behaviour of [`SlowSystem`].
-    const SLEEPER: Sleeper = Sleeper(60);
-
-    /// A system in which the second node is ready once the status of the first one was requested again.
-    #[derive(Default)]
-    struct SlowSystem {
-        requests: AtomicU32,
-    }
-
-    impl System for SlowSystem {
-        fn name(&self) -> String {
-            SLEEPER.name()
-        }
-
-        fn serves(&self) -> Vec<CallKind> {
-            SLEEPER.serves()
-        }
-
-        fn framing(&self) -> Framing {
-            SLEEPER.framing()
-        }
-
-        fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-            SLEEPER.node_command(config)
-        }
-
-        fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
-            let is_ready = config.node == NodeId(1) || self.requests.load(Ordering::SeqCst) > 1;
-            if is_ready { SLEEPER.addresses(config) } else { Ok(None) }
-        }
-
-        /// No node that a fault starts is ready in time. The start of the cluster may take [`ELECTION_TIMEOUT`] longer.
-        fn start_timeout(&self) -> Duration {
-            Duration::ZERO
-        }
-
-        fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting {
-            SLEEPER.connect(process, node, address)
-        }
-
-        fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
-            self.requests.fetch_add(1, Ordering::SeqCst);
-            SLEEPER.status(address)
-        }
-    }
+    use crate::platform::Platform;
+    use crate::platforms::local::LocalPlatform;
+    use crate::sleeper::SlowSystem;
+    use cluster::{Framing, Ports};
+    use history::Value;
+    use std::net::{IpAddr, Ipv4Addr};
 
     #[test]
     fn the_status_of_a_node_is_requested_while_others_start() {
@@ -569,31 +312,6 @@ mod tests {
             node.join_thread();
         }
         started.unwrap();
-    }
-
-    #[test]
-    fn a_node_that_was_not_ready_in_time_after_a_fault_serves_clients_later() {
-        let (directory, rng, id) = (tempfile::tempdir().unwrap(), Rng::new(1), NodeId(1));
-        let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
-        let (system, (events, _receiver)) = (Arc::new(SlowSystem::default()), mpsc::channel());
-        let cluster =
-            ClusterState::set_up(system, hosts, (&[id], &[]), directory.path(), &rng, false, events).unwrap();
-        let cluster = Arc::new(cluster);
-        let (started, served) = runtime.block_on(async {
-            let started = processes::start(&cluster, &[id]).await.await;
-            let serves = async {
-                while cluster.serving().is_empty() {
-                    sleep(Duration::from_millis(5)).await;
-                }
-            };
-            (started, timeout(Duration::from_secs(10), serves).await)
-        });
-        let node = &cluster.nodes[&id];
-        node.kill().unwrap();
-        runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
-        node.join_thread();
-        assert!(matches!(started, Injection::Doubtful(_)), "{started:?}");
-        assert!(served.is_ok(), "it was never contacted again");
     }
 
     #[test]

@@ -1,7 +1,11 @@
 //! Removes what killed runs have left on this machine, and checks that nothing of it is in the way.
 
-use crate::warden;
+use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
+use linux::cgroup::{self, CgroupError};
+use linux::process::Process;
+use std::fs;
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -44,7 +48,7 @@ fn refuse_leftovers_after(
                 .advise("`tribunal clean` removes or repairs what killed runs have left, and nothing else"));
         }
         // Checked before the next look, because a warden may remove something just before it ends.
-        may_be_removed = warden::is_cleaning_up();
+        may_be_removed = is_warden_cleaning_up();
         if is_late && may_be_removed && !std::mem::replace(&mut is_announced, true) {
             tracing::warn!("waiting for the cleanup after a killed run, which has left {left} behind");
         }
@@ -52,17 +56,66 @@ fn refuse_leftovers_after(
     }
 }
 
+/// Whether a warden is cleaning up on this machine: one whose controller has ended.
+fn is_warden_cleaning_up() -> bool {
+    let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    processes.any(|process| {
+        let read = |file| {
+            let text = fs::read(process.path().join(file)).unwrap_or_default();
+            String::from_utf8_lossy(&text).into_owned()
+        };
+        let is_orphaned = |controller| Process::of(controller).is_none();
+        // In another PID namespace, the controller's PID means another process.
+        controller_in(&read("cmdline")).is_some_and(is_orphaned) && is_in_this_namespace(&read("status"))
+    })
+}
+
+/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. Others have several PIDs.
+fn is_in_this_namespace(status: &str) -> bool {
+    let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
+    pids.is_none_or(|pids| pids.split_whitespace().count() == 1)
+}
+
+/// Returns the PID of the controller in the command line of a warden, as `/proc/PID/cmdline` has it; `None` if that is the
+/// command line of another program.
+fn controller_in(command_line: &str) -> Option<u32> {
+    match command_line.split('\0').collect::<Vec<&str>>().as_slice() {
+        [_, "warden", "--controller", controller, ..] => controller.parse().ok(),
+        _ => None,
+    }
+}
+
 /// Removes the mounts and control groups of runs that have provably ended. What stays, such as that of another user, is not in
 /// the way: each run has its own directory and its own names.
 pub fn remove_leftovers() {
-    let _not_in_the_way = (linux::disk::remove_leftovers(), crate::faults::resource_limits::clean());
+    let _not_in_the_way = (linux::disk::remove_leftovers(), clean_groups());
+}
+
+/// Removes the control groups by which ended runs limited their nodes, for `tribunal clean`. Returns their paths.
+///
+/// # Errors
+/// If one cannot be removed.
+pub fn clean_groups() -> Vec<Result<PathBuf, CgroupError>> {
+    remove_groups(RunId::is_over)
+}
+
+/// Removes the control groups by which the runs that `of` selects limited their nodes. Returns their paths.
+///
+/// # Errors
+/// If one cannot be removed.
+pub fn remove_groups(of: impl Fn(RunId) -> bool) -> Vec<Result<PathBuf, CgroupError>> {
+    let selected = |group: &PathBuf| {
+        let name = group.file_name().and_then(|name| name.to_str());
+        name.and_then(RunId::parse).is_some_and(&of)
+    };
+    let groups = cgroup::find(LABEL).into_iter().filter(selected);
+    groups.map(|group| cgroup::remove_group(&group).map(|()| group)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::cell::Cell;
-    use std::fs;
     use std::io::Read;
     use std::path::Path;
     use std::process::{Child, Command, Stdio};
@@ -76,6 +129,14 @@ mod tests {
         // `spawn` may return before the kernel shows the new command line.
         warden.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         warden
+    }
+
+    #[test]
+    fn the_controller_of_a_warden_is_found_in_its_command_line() {
+        assert_eq!(controller_in("tribunal\0warden\0--controller\x007\0--directory\0/runs/1\0"), Some(7));
+        assert_eq!(controller_in("tribunal\0test\0warden\0--controller\x007\0"), None);
+        assert!(is_in_this_namespace("Name:\ttribunal\nNSpid:\t812\n"));
+        assert!(!is_in_this_namespace("Name:\ttribunal\nNSpid:\t812\t7\n"), "it runs in a container");
     }
 
     #[test]

@@ -23,37 +23,38 @@
 
 mod cluster_state;
 mod control;
-mod docker;
 mod earlier_runs;
 mod faults;
-mod hosts;
 mod link;
 mod live_cluster;
+mod lost_hosts;
 mod members;
 mod message_logs;
 mod network;
 mod node;
 mod platform;
+mod platforms;
 mod process;
-mod proxy;
 pub(crate) mod run_id;
 #[cfg(test)]
 mod sleeper;
-#[cfg(feature = "ssh")]
-pub mod ssh;
 pub mod warden;
 mod worker;
 
 pub use control::node_control::NodeControl;
-pub use docker::{ComposeFile, ComposeService, LABEL as DOCKER_LABEL, ServiceNode};
-pub use faults::resource_limits::clean as clean_groups;
-#[cfg(feature = "ssh")]
-pub use hosts::SshPlatform;
-pub use hosts::{ComposePlatform, ContainerizedSystem, DockerOptions, DockerPlatform, netns_ability};
+pub use earlier_runs::clean_groups;
 pub use live_cluster::LiveCluster;
 pub use platform::{Hosts, Platform};
+pub use platforms::docker::{
+    ComposeFile, ComposePlatform, ComposeService, ContainerizedSystem, DockerOptions, DockerPlatform,
+    ServiceNode,
+};
 #[doc(hidden)]
-pub use {docker::compose_files, hosts::ComposeRun};
+pub use platforms::docker::{ComposeRun, compose_files};
+pub use platforms::netns::netns_ability;
+#[cfg(feature = "ssh")]
+pub use platforms::ssh::{self, platform::SshPlatform};
+pub use run_id::LABEL as DOCKER_LABEL;
 
 /// Reverts the faults that killed runs have left in containers which this program did not create, for `tribunal clean`.
 /// Returns the name of each restored container.
@@ -61,14 +62,14 @@ pub use {docker::compose_files, hosts::ComposeRun};
 /// # Errors
 /// An item is an error if a run has left something that cannot be reverted: what, and why.
 pub fn clean_external_containers() -> Vec<Result<String, String>> {
-    docker::revert_for(docker::RunId::is_over)
+    platforms::docker::revert_for(run_id::RunId::is_over)
 }
 
 /// The cluster of `--on local`: processes on this machine, with a proxy on every link between them.
-pub type LocalCluster = LiveCluster<hosts::LocalPlatform>;
+pub type LocalCluster = LiveCluster<platforms::local::LocalPlatform>;
 
 /// The cluster of `--on netns`: processes on this machine, each in its own network, UTS, mount and PID namespaces.
-pub type NetnsCluster = LiveCluster<hosts::NetnsPlatform>;
+pub type NetnsCluster = LiveCluster<platforms::netns::NetnsPlatform>;
 
 /// The cluster of `--on docker`: a container on this machine for every node.
 pub type DockerCluster = LiveCluster<DockerPlatform>;

@@ -2,9 +2,10 @@
 
 use crate::cluster_state::ClusterState;
 use crate::earlier_runs;
-use crate::faults;
 use crate::faults::resource_limits;
 use crate::faults::thread_delays::ThreadDelays;
+use crate::faults::{self, Injector};
+use crate::lost_hosts::LostHosts;
 use crate::message_logs;
 use crate::node::log_lines::LogLines;
 use crate::node::{EXIT_TIMEOUT, Node};
@@ -63,6 +64,8 @@ pub struct LiveCluster<G> {
 struct Running {
     runtime: Runtime,
     cluster: Arc<ClusterState>,
+    injector: Arc<Injector>,
+    lost_hosts: Arc<LostHosts>,
     events: mpsc::Receiver<ClusterEvent>,
     faults: UnboundedSender<Fault>,
     /// The tasks that inject faults, reconnect lost hosts, and restart nodes.
@@ -200,6 +203,78 @@ impl<G> LiveCluster<G> {
     }
 }
 
+impl<G: Platform> LiveCluster<G> {
+    /// Sets up the hosts, and starts the tasks that inject faults and restore nodes. Starts no node.
+    fn set_up(&self, rng: &Rng) -> Result<Running, HarnessError> {
+        let (runtime, hosts) = self.platform.set_up(&self.nodes, self.system.framing(), rng)?;
+
+        let (sender, events) = mpsc::channel();
+        let system = Arc::clone(&self.system);
+        let nodes = (&self.nodes[..], &self.spares[..]);
+        let cluster =
+            ClusterState::set_up(system, hosts, nodes, &self.directory, rng, self.records_messages, sender)?;
+        let cluster = Arc::new(cluster);
+        if self.measures_resources {
+            cluster.nodes.values().for_each(|node| node.count_syncs());
+        }
+
+        let injector = Arc::new(Injector::new(Arc::clone(&cluster), rng));
+        let (faults, requests) = unbounded_channel();
+
+        let lost_hosts = Arc::new(LostHosts::new(Arc::clone(&injector)));
+        let (lost_sender, lost_nodes) = unbounded_channel();
+        cluster.hosts.report_lost_hosts(lost_sender);
+
+        let tasks = [
+            runtime.spawn(faults::serve(Arc::clone(&injector), requests)),
+            runtime.spawn(faults::processes::restart_exited(Arc::clone(&injector))),
+            runtime.spawn(Arc::clone(&lost_hosts).reconnect(lost_nodes)),
+        ];
+        Ok(Running {
+            runtime,
+            cluster,
+            injector,
+            lost_hosts,
+            events,
+            faults,
+            tasks,
+            workers: BTreeMap::new(),
+            thread_delays: None,
+            triggers: Default::default(),
+        })
+    }
+
+    /// Mounts the disks, and starts nodes and clients. After an error, the cluster must be stopped.
+    fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
+        // A platform without lossy disks reports crash and disk faults as unavailable.
+        let has_lossy_disks = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
+        let (disk_model, thread_delays) = (self.disk_model, self.thread_delays);
+        let (first_read, clients) = (self.first_read.take(), self.clients);
+        let running = self.running("start the cluster")?;
+        let (cluster, injector) = (Arc::clone(&running.cluster), &running.injector);
+
+        let mounted = if has_lossy_disks { injector.mount_disks() } else { Ok(()) };
+        let mounted = mounted.and_then(|()| injector.lossy_disks.set_model(disk_model));
+        running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
+
+        // On a thread of the runtime, because this one may be in another network namespace than the nodes.
+        let started = running.runtime.spawn(async move {
+            mounted?;
+            cluster.start(first_read).await?;
+            worker::start_clients(&cluster, clients).await;
+            Ok(())
+        });
+        let started = running.runtime.block_on(started);
+        let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
+        // If a disk has failed, that is why the nodes did not start.
+        started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
+
+        let start_delays = |time| ThreadDelays::start(&running.cluster, rng.split("delays"), time);
+        running.thread_delays = thread_delays.map(start_delays).transpose()?;
+        Ok(())
+    }
+}
+
 impl<G: Platform> Cluster for LiveCluster<G> {
     fn nodes(&self) -> Vec<NodeId> {
         let members = |running: &Running| running.cluster.members.roster(|roster| roster.members());
@@ -294,67 +369,16 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             let why = if self.nodes.is_empty() { "it has no nodes" } else { "it is already running" };
             return Err(HarnessError::new("start the cluster", why));
         }
+
         if self.platform.is_local() {
             earlier_runs::remove_leftovers();
         }
         allow_open_files();
+
         let rng = Rng::new(self.seed);
-        let (runtime, hosts) = self.platform.set_up(&self.nodes, self.system.framing(), &rng)?;
-        let (sender, events) = mpsc::channel();
-        let system = Arc::clone(&self.system);
-        let nodes = (&self.nodes[..], &self.spares[..]);
-        let cluster = Arc::new(ClusterState::set_up(
-            system,
-            hosts,
-            nodes,
-            &self.directory,
-            &rng,
-            self.records_messages,
-            sender,
-        )?);
-        if self.measures_resources {
-            cluster.nodes.values().for_each(|node| node.count_syncs());
-        }
-        let ((faults, requests), (lost_sender, lost_nodes)) = (unbounded_channel(), unbounded_channel());
-        cluster.hosts.report_lost_hosts(lost_sender);
-        let injecting = runtime.spawn(faults::serve(Arc::clone(&cluster), requests));
-        let restarting = runtime.spawn(faults::processes::restart_exited(Arc::clone(&cluster)));
-        let tasks = [injecting, restarting, runtime.spawn(Arc::clone(&cluster).reconnect(lost_nodes))];
-        let (workers, starting) = (BTreeMap::new(), Arc::clone(&cluster));
-        // A platform without lossy disks reports crash and disk faults as unavailable.
-        let lossy = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
-        let running = self.running.insert(Running {
-            runtime,
-            cluster,
-            events,
-            faults,
-            tasks,
-            workers,
-            thread_delays: None,
-            triggers: Default::default(),
-        });
-        let mounted = if lossy { starting.mount_disks() } else { Ok(()) };
-        let mounted = mounted.and_then(|()| starting.lossy_disks.set_model(self.disk_model));
-        running.runtime.spawn(faults::disks::watch(Arc::clone(&starting)));
-        let (first_read, clients) = (self.first_read.take(), self.clients);
-        // On a thread of the runtime, because this one may be in another network namespace than the nodes.
-        let started = running.runtime.spawn(async move {
-            mounted?;
-            starting.start(first_read).await?;
-            worker::start_clients(&starting, clients).await;
-            Ok(())
-        });
-        let started = running.runtime.block_on(started);
-        let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
-        let started = started.map_err(|error| running.cluster.lossy_disks.check().unwrap_or(error));
-        let started = started.and_then(|()| {
-            let delays = self
-                .thread_delays
-                .map(|time| ThreadDelays::start(&running.cluster, rng.split("delays"), time));
-            running.thread_delays = delays.transpose()?;
-            Ok(())
-        });
-        started.map_err(|error| match self.stop() {
+        self.running = Some(self.set_up(&rng)?);
+
+        self.start_nodes(&rng).map_err(|error| match self.stop() {
             Ok(()) => error,
             Err(cleanup_error) => HarnessError {
                 why: format!("{}; then cleaning up failed: {cleanup_error}", error.why),
@@ -405,10 +429,11 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             let left = until.since(self.now());
             let running = self.running("wait for the next event of the cluster")?;
             if let Some(error) =
-                running.cluster.harness_error().or_else(|| running.cluster.lossy_disks.failure())
+                running.lost_hosts.harness_error().or_else(|| running.injector.lossy_disks.failure())
             {
                 return Err(error);
             }
+
             match running.events.recv_timeout(left.min(POLL_INTERVAL)) {
                 Ok(event) => {
                     // After an unknown outcome a client makes no further calls.
@@ -504,7 +529,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn remarks(&self) -> Vec<String> {
-        self.running.iter().filter_map(|running| running.cluster.lossy_disks.limit()).collect()
+        self.running.iter().filter_map(|running| running.injector.lossy_disks.limit()).collect()
     }
 
     fn stop(&mut self) -> Result<(), HarnessError> {
@@ -514,42 +539,47 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
 impl Running {
     fn stop(self) -> Result<(), HarnessError> {
-        let Running { runtime, cluster, tasks, thread_delays, .. } = self;
+        let Running { runtime, cluster, injector, tasks, thread_delays, .. } = self;
         drop(thread_delays);
+
         // On a thread of the runtime, which is in the network namespace of the clients.
-        let _panicked = runtime.block_on(runtime.spawn(faults::own::repair_all(Arc::clone(&cluster))));
+        let _panicked = runtime.block_on(runtime.spawn(faults::own::repair_all(Arc::clone(&injector))));
 
         // First the tasks that could start a node again, then the nodes.
         for task in tasks {
             task.abort();
             let _aborted = runtime.block_on(task);
         }
+
         let mut left = Vec::new();
         if cluster.hosts.are_external() {
             // Cut links are repaired when the packet filters are removed.
-            left.extend(runtime.block_on(faults::repair_all(&cluster)));
+            left.extend(runtime.block_on(faults::repair_all(&injector)));
             cluster.nodes.values().for_each(|node| node.detach());
         } else {
             // A membership change in progress, or a host that is connected again, could start more nodes.
             cluster.nodes.values().for_each(|node| node.refuse_starts());
             // A frozen process does not act on signals, so limits are removed first.
-            let released = cluster.resource_limits.remove_all().into_iter();
+            let released = injector.resource_limits.remove_all().into_iter();
             left.extend(released.filter_map(|(_, _, released)| released.err()));
             // Nor does a process that waits for a slow disk.
-            drop(cluster.lossy_disks.repair());
+            drop(injector.lossy_disks.repair());
             // If a signal cannot be sent, the process does not exit in time, which is reported below.
             cluster.nodes.values().for_each(|node| drop(node.kill()));
         }
+
         for node in cluster.nodes.values() {
             match runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)) {
                 Ok(()) => node.join_thread(),
                 Err(error) => left.push(format!("{}: {error}", node.id())),
             }
         }
+
         // Ends all tasks and closes every proxy's port.
         runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
-        left.extend(cluster.lossy_disks.control.unmount_disks());
+        left.extend(injector.lossy_disks.control.unmount_disks());
         left.extend(cluster.hosts.clean_up().err());
+
         if left.is_empty() {
             return Ok(());
         }

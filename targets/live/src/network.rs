@@ -2,6 +2,9 @@
 
 use crate::link::{LinkCondition, LinkCounts};
 use history::Link;
+use std::collections::BTreeSet;
+use std::io;
+use std::net::IpAddr;
 
 /// Cuts and impairs the links between nodes, and counts their traffic. Platforms implement it with proxies or packet
 /// filters.
@@ -44,4 +47,18 @@ impl std::fmt::Display for TrafficUnit {
             TrafficUnit::Packets => "packets",
         })
     }
+}
+
+/// Returns the non-loopback addresses in the calling thread's network namespace.
+///
+/// # Errors
+/// If the kernel does not list them.
+pub fn local_addresses() -> io::Result<BTreeSet<IpAddr>> {
+    let address = |interface: nix::ifaddrs::InterfaceAddress| {
+        let address = interface.address?;
+        let ipv4 = address.as_sockaddr_in().map(|address| IpAddr::from(address.ip()));
+        ipv4.or_else(|| address.as_sockaddr_in6().map(|address| IpAddr::from(address.ip())))
+    };
+    let all = nix::ifaddrs::getifaddrs()?.filter_map(address);
+    Ok(all.filter(|address| !address.is_loopback()).collect())
 }

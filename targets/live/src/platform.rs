@@ -4,7 +4,6 @@ use crate::control::local_control::LocalControl;
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
-use crate::proxy::Proxy;
 use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports};
 use history::{FaultKind, NodeId, Rng};
 use nix::unistd::Pid;
@@ -15,6 +14,10 @@ use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::task::AbortHandle;
+
+/// The ports of every node that has a network namespace of its own.
+pub(crate) const PORTS: Ports = Ports { peers: 7001, clients: 7002, control: 7003 };
 
 /// Where nodes run: as processes of this machine, in network namespaces, in containers, or on hosts over SSH.
 pub trait Platform {
@@ -190,6 +193,12 @@ pub trait Hosts: Send + Sync {
         false
     }
 
+    /// Returns what the user must do so that a reference node starts on these hosts. The end of the node's log follows it.
+    #[doc(hidden)]
+    fn reference_node_advice(&self) -> &'static str {
+        ""
+    }
+
     /// Stops managing an external node, which keeps running.
     fn detach(&self, _: NodeId) {}
 
@@ -263,4 +272,20 @@ pub struct Endpoint {
     /// The proxy at this address, which closes when the node's process ends; `None` if clients connect to the node
     /// directly.
     pub proxy: Option<Proxy>,
+}
+
+/// A running proxy, which forwards connections to one node and applies the faults of the links. Dropping it closes its port
+/// and all its connections.
+#[derive(Debug)]
+pub struct Proxy {
+    /// The address on which the proxy listens.
+    pub address: SocketAddr,
+    /// The task that accepts and carries its connections.
+    pub(crate) task: AbortHandle,
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
 }

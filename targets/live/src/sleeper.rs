@@ -1,4 +1,4 @@
-//! A system for tests of this crate that need processes, but no service.
+//! Systems for tests of this crate that need processes, but no service.
 
 use cluster::{
     Addresses, BoxFuture, Connecting, Framing, NodeCommand, NodeConfig, NodeStatus, Ports, System,
@@ -6,6 +6,8 @@ use cluster::{
 use history::{CallKind, NodeId, ProcessId};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 /// A system with nodes that sleep for this number of seconds. They count as ready at once.
 pub struct Sleeper(pub u32);
@@ -42,5 +44,51 @@ impl System for Sleeper {
     fn status(&self, _: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
         let status = NodeStatus { primary: true, term: 1, clock: None, members: None };
         Box::pin(std::future::ready(Some(status)))
+    }
+}
+
+/// Provides the other behaviour of [`SlowSystem`].
+const SLEEPER: Sleeper = Sleeper(60);
+
+/// A system in which the second node is ready once the status of the first one was requested again.
+#[derive(Default)]
+pub struct SlowSystem {
+    requests: AtomicU32,
+}
+
+impl System for SlowSystem {
+    fn name(&self) -> String {
+        SLEEPER.name()
+    }
+
+    fn serves(&self) -> Vec<CallKind> {
+        SLEEPER.serves()
+    }
+
+    fn framing(&self) -> Framing {
+        SLEEPER.framing()
+    }
+
+    fn node_command(&self, config: &NodeConfig) -> NodeCommand {
+        SLEEPER.node_command(config)
+    }
+
+    fn addresses(&self, config: &NodeConfig) -> io::Result<Option<Addresses>> {
+        let is_ready = config.node == NodeId(1) || self.requests.load(Ordering::SeqCst) > 1;
+        if is_ready { SLEEPER.addresses(config) } else { Ok(None) }
+    }
+
+    /// No node that a fault starts is ready in time. The start of the cluster may take longer.
+    fn start_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    fn connect(&self, process: ProcessId, node: NodeId, address: SocketAddr) -> Connecting {
+        SLEEPER.connect(process, node, address)
+    }
+
+    fn status(&self, address: SocketAddr) -> BoxFuture<Option<NodeStatus>> {
+        self.requests.fetch_add(1, Ordering::SeqCst);
+        SLEEPER.status(address)
     }
 }

@@ -8,10 +8,10 @@
 //!
 //! It needs no list of what was created, because names identify the owner: the sources of mounts,
 //! containers and control groups contain the PID and start time of the controller. So do the
-//! undo logs for existing containers (`docker/undo_log.rs`), and the processes that the command of `up` has started.
+//! undo logs for existing containers (`platforms/docker/undo_log.rs`), and the processes that the command of `up` has started.
 
-use crate::docker::{self, Engine};
-use crate::faults::resource_limits;
+use crate::earlier_runs;
+use crate::platforms::docker::{self, Engine};
 use cluster::HarnessError;
 use linux::disk::{self, DiskError};
 use linux::lineage::{Lineage, Role};
@@ -137,35 +137,6 @@ pub fn watch_and_repair(
     done
 }
 
-/// Whether a warden is cleaning up on this machine: one whose controller has ended.
-pub(crate) fn is_cleaning_up() -> bool {
-    let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes.any(|process| {
-        let read = |file| {
-            let text = fs::read(process.path().join(file)).unwrap_or_default();
-            String::from_utf8_lossy(&text).into_owned()
-        };
-        let is_orphaned = |controller| Process::of(controller).is_none();
-        // In another PID namespace, the controller's PID means another process.
-        controller_in(&read("cmdline")).is_some_and(is_orphaned) && is_in_this_namespace(&read("status"))
-    })
-}
-
-/// Whether a process is in the PID namespace of this one, given its `/proc/PID/status`. Others have several PIDs.
-fn is_in_this_namespace(status: &str) -> bool {
-    let pids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
-    pids.is_none_or(|pids| pids.split_whitespace().count() == 1)
-}
-
-/// Returns the PID of the controller in the command line of a warden, as `/proc/PID/cmdline` has it; `None` if that is the
-/// command line of another program.
-fn controller_in(command_line: &str) -> Option<u32> {
-    match command_line.split('\0').collect::<Vec<&str>>().as_slice() {
-        [_, "warden", "--controller", controller, ..] => controller.parse().ok(),
-        _ => None,
-    }
-}
-
 /// Waits for the controller. Returns whether it reports that nothing is left to clean up, before the pipe closes.
 fn reports_nothing_left(controller_end: &mut impl Read) -> bool {
     let mut byte = [0];
@@ -218,7 +189,7 @@ fn remove(watch: &WatchedRun, owner: Process) -> Result<usize, String> {
     let mounts = mounts(&watch.directory, owner);
     // A frozen process does not even react to SIGKILL, so control groups are removed early.
     let groups: Result<Vec<PathBuf>, _> =
-        resource_limits::remove_groups(|run| run.owner() == owner).into_iter().collect();
+        earlier_runs::remove_groups(|run| run.owner() == owner).into_iter().collect();
     let reverted: Result<Vec<String>, _> =
         docker::revert_for(|run| run.owner() == owner).into_iter().collect();
     let objects = watch
@@ -259,14 +230,6 @@ mod tests {
         assert!(error.contains("start the warden"), "{error}");
         let error = Warden::start(Command::new("true")).unwrap_err().to_string();
         assert!(error.contains("start the warden"), "{error}");
-    }
-
-    #[test]
-    fn the_controller_of_a_warden_is_found_in_its_command_line() {
-        assert_eq!(controller_in("tribunal\0warden\0--controller\x007\0--directory\0/runs/1\0"), Some(7));
-        assert_eq!(controller_in("tribunal\0test\0warden\0--controller\x007\0"), None);
-        assert!(is_in_this_namespace("Name:\ttribunal\nNSpid:\t812\n"));
-        assert!(!is_in_this_namespace("Name:\ttribunal\nNSpid:\t812\t7\n"), "it runs in a container");
     }
 
     #[test]

@@ -1,10 +1,9 @@
 //! Cuts the links between clients and nodes, by a packet filter in the network namespace of each node.
 
-use crate::cluster_state::ClusterState;
-use crate::docker::local_addresses;
-use crate::hosts::PORTS;
+use super::Injector;
 use crate::link::{LinkCondition, LinkCounts};
-use crate::network::{Network, TrafficUnit};
+use crate::network::{Network, TrafficUnit, local_addresses};
+use crate::platform::PORTS;
 use history::{Link, NodeId};
 use linux::net::{ClientFilter, Namespace};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +22,7 @@ pub struct ClientLinks {
 }
 
 /// All links of a cluster: those between its nodes, and those of its clients.
-pub struct AllLinks<'c>(pub &'c ClusterState);
+pub struct AllLinks<'c>(pub &'c Injector);
 
 /// Returns the links of a node's requests and replies.
 fn links_of(node: NodeId) -> [Link; 2] {
@@ -65,11 +64,15 @@ impl AllLinks<'_> {
     /// Opens the network namespace of a node; `None` if it is down.
     fn network_of(&self, node: NodeId) -> io::Result<Option<Namespace>> {
         let shared = || io::Error::other("it has no network namespace of its own on this machine");
-        if !self.0.hosts.has_own_networks() {
+        if !self.0.cluster.hosts.has_own_networks() {
             return Err(shared());
         }
         let pid = || {
-            self.0.nodes.get(&node)?.state(|state| Some(state.process.as_ref()?.pid).filter(|_| state.runs()))
+            self.0
+                .cluster
+                .nodes
+                .get(&node)?
+                .state(|state| Some(state.process.as_ref()?.pid).filter(|_| state.runs()))
         };
         let Some(process) = pid() else { return Ok(None) };
         let name = |of: &str| fs::read_link(format!("/proc/{of}/ns/net")).ok();
@@ -99,11 +102,11 @@ fn clients_of(network: &Namespace) -> io::Result<Vec<Ipv4Addr>> {
 
 impl Network for AllLinks<'_> {
     fn traffic_unit(&self) -> TrafficUnit {
-        self.0.hosts.network().traffic_unit()
+        self.0.cluster.hosts.network().traffic_unit()
     }
 
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
-        let mut links = self.0.hosts.network().links_where(which);
+        let mut links = self.0.cluster.hosts.network().links_where(which);
         links.extend(
             self.state()
                 .cut
@@ -116,7 +119,7 @@ impl Network for AllLinks<'_> {
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
         let (of_clients, others): (Vec<Link>, Vec<Link>) =
             links.iter().partition(|link| node_of(link).is_some());
-        self.0.hosts.network().change(&others, change)?;
+        self.0.cluster.hosts.network().change(&others, change)?;
         for link in &of_clients {
             let mut state = self.state();
             let mut condition = LinkCondition { cut: state.cut.remove(link), ..LinkCondition::default() };
@@ -129,7 +132,8 @@ impl Network for AllLinks<'_> {
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
         let others: Vec<Link> = links.iter().copied().filter(|link| node_of(link).is_none()).collect();
-        let (mut others, mut state) = (self.0.hosts.network().counts(&others)?.into_iter(), self.state());
+        let (mut others, mut state) =
+            (self.0.cluster.hosts.network().counts(&others)?.into_iter(), self.state());
         let count = |link: &Link| {
             let Some(node) = node_of(link) else { return Ok(others.next().unwrap_or_default()) };
             let now = state

@@ -5,8 +5,7 @@
 //! it would be without the restart.
 
 use super::clock_readings::ClockReadings;
-use super::{PendingResult, at_once, conclusion, installed};
-use crate::cluster_state::ClusterState;
+use super::{Injector, PendingResult, at_once, conclusion, installed};
 use crate::control::node_control::NodeControl;
 use crate::node::{ClockSample, Node};
 use agent::ClocksBeforeAfter;
@@ -212,29 +211,24 @@ pub struct SkewedNode {
 }
 
 /// Changes the clocks of these nodes: they jump by `jump_ms`, and then run at `rate_ppm` (1,000,000 is the true rate).
-pub async fn skew(
-    cluster: &Arc<ClusterState>,
-    nodes: &[NodeId],
-    jump_ms: i64,
-    rate_ppm: u32,
-) -> PendingResult {
+pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate_ppm: u32) -> PendingResult {
     // The kernel compares deadlines with the true monotonic clock. If that of a program drifted, each wait on a condition
     // variable would be wrong by all that it has gained, even after the repair. The reference node waits for durations.
-    let may_wait_for_deadlines = cluster.system.starts_other_programs();
+    let may_wait_for_deadlines = injector.cluster.system.starts_other_programs();
     let monotonic_rate_ppm = if may_wait_for_deadlines { TRUE_RATE } else { rate_ppm };
     if may_wait_for_deadlines {
-        cluster.clock_faults.warning.call_once(|| tracing::warn!("{LIMITS}"));
+        injector.clock_faults.warning.call_once(|| tracing::warn!("{LIMITS}"));
     }
 
     let (mut skewed, mut skipped) = (Vec::new(), Vec::new());
-    for node in nodes.iter().filter_map(|id| cluster.nodes.get(id)) {
+    for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
         let id = node.id();
         let Some(pid) = running(node) else {
             skipped.push(format!("{id} was down"));
             continue;
         };
         let before = read_before_change(node, pid).await;
-        let clocks = Arc::clone(&cluster.clock_faults);
+        let clocks = Arc::clone(&injector.clock_faults);
         let apply = move || {
             clocks.change_clocks(id, pid, jump_ms.saturating_mul(1_000_000), rate_ppm, monotonic_rate_ppm)
         };
@@ -242,7 +236,7 @@ pub async fn skew(
             Ok(Ok(change)) => {
                 // A node that did not respond before would delay later faults a second time.
                 let after = if before.is_some() { node.read_clocks(pid).await } else { None };
-                skewed.push(SkewedNode { before, after, ..SkewedNode::new(cluster, node, pid, change) });
+                skewed.push(SkewedNode { before, after, ..SkewedNode::new(injector, node, pid, change) });
             }
             Ok(Err(error)) => skipped.push(format!("{id} was skipped: {error}")),
             Err(panic) => skipped.push(format!("{id} was skipped: {panic}; please report this bug")),
@@ -255,18 +249,18 @@ pub async fn skew(
 }
 
 /// Repairs all clock faults: every node reads the true clocks again.
-pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
+pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let (mut restored, mut seen, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
-    for node in cluster.clock_faults.nodes().iter().filter_map(|id| cluster.nodes.get(id)) {
+    for node in injector.clock_faults.nodes().iter().filter_map(|id| injector.cluster.nodes.get(id)) {
         let (id, pid) = (node.id(), running(node));
         let before = match pid {
             Some(pid) => read_before_change(node, pid).await,
             None => None,
         };
-        let clocks = Arc::clone(&cluster.clock_faults);
+        let clocks = Arc::clone(&injector.clock_faults);
         match (spawn_blocking(move || clocks.repair(id)).await, pid) {
             (Ok(Some(Ok(change))), Some(pid)) => {
-                restored.push(SkewedNode { before, ..SkewedNode::new(cluster, node, pid, change) });
+                restored.push(SkewedNode { before, ..SkewedNode::new(injector, node, pid, change) });
             }
             (_, was) if running(node) != was => seen.push(starts_with_true_clocks(id)),
             (_, None) => seen.push(starts_with_true_clocks(id)),
@@ -302,16 +296,16 @@ fn starts_with_true_clocks(node: NodeId) -> String {
 /// # Errors
 /// If the clocks cannot be changed: a text that says so, for the result of the start.
 pub async fn reapply(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     node: &Arc<Node>,
     pid: Pid,
 ) -> Option<Result<SkewedNode, String>> {
-    let (clocks, id) = (Arc::clone(&cluster.clock_faults), node.id());
+    let (clocks, id) = (Arc::clone(&injector.clock_faults), node.id());
     let changed = match spawn_blocking(move || clocks.reapply(id, pid)).await {
         Ok(changed) => changed?,
         Err(panic) => Err(format!("{panic}; please report this bug")),
     };
-    let skewed = |change| SkewedNode::new(cluster, node, pid, change);
+    let skewed = |change| SkewedNode::new(injector, node, pid, change);
     Some(
         changed
             .map(skewed)
@@ -339,8 +333,8 @@ async fn observe_all(nodes: Vec<SkewedNode>, mut seen: Vec<String>, mut doubts: 
 
 impl SkewedNode {
     /// Begins to observe the latest change of a node's clocks.
-    fn new(cluster: &ClusterState, node: &Arc<Node>, pid: Pid, change: AppliedClockChange) -> SkewedNode {
-        let faults = Arc::clone(&cluster.clock_faults);
+    fn new(injector: &Injector, node: &Arc<Node>, pid: Pid, change: AppliedClockChange) -> SkewedNode {
+        let faults = Arc::clone(&injector.clock_faults);
         let number = faults.changes().get(&node.id()).copied();
         SkewedNode { node: Arc::clone(node), pid, change, before: None, after: None, faults, number }
     }

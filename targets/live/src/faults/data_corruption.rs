@@ -1,8 +1,7 @@
 //! Corruption of data files: a node is killed, its files are changed, and it is started again. The result of the fault
 //! is known after the start.
 
-use super::{PendingResult, at_once, installed, processes};
-use crate::cluster_state::ClusterState;
+use super::{Injector, PendingResult, at_once, installed, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, Node};
 use history::{FileCorruption, Injection, NodeId, Rng};
@@ -88,22 +87,22 @@ impl DataCorruption {
 /// Kills these nodes, corrupts their data, and starts them again. Later faults wait until the data is corrupted, because a node
 /// must not be started before. For a rollback, they also wait for the time between the copy of the data and the kill.
 pub async fn corrupt(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     nodes: &[NodeId],
     corruption: &FileCorruption,
 ) -> PendingResult {
     let (mut seen, mut corrupted, mut copies) = (Vec::new(), Vec::new(), Vec::new());
-    let nodes: Vec<&Arc<Node>> = nodes.iter().filter_map(|id| cluster.nodes.get(id)).collect();
+    let nodes: Vec<&Arc<Node>> = nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)).collect();
     if let FileCorruption::Rollback { after_ms } = corruption {
         for node in &nodes {
-            copies.push(copy_data(cluster, node).await);
+            copies.push(copy_data(injector, node).await);
         }
         sleep(Duration::from_millis(u64::from(*after_ms))).await;
     }
     let mut copies = copies.into_iter();
     for node in nodes {
         let id = node.id();
-        match corrupt_data(cluster, node, corruption, copies.next()).await {
+        match corrupt_data(injector, node, corruption, copies.next()).await {
             Ok(what) => {
                 corrupted.push(id);
                 seen.push(format!("{id}: {what}"));
@@ -121,7 +120,7 @@ pub async fn corrupt(
         return at_once(super::skipped(&seen));
     }
     // Nodes that were already down are started as well, because the restart is part of the fault.
-    let started = processes::start(cluster, &corrupted).await;
+    let started = processes::start(injector, &corrupted).await;
     Box::pin(async move {
         let restart = match started.await {
             Injection::Installed(evidence) => evidence.0,
@@ -132,38 +131,38 @@ pub async fn corrupt(
     })
 }
 
-async fn copy_data(cluster: &Arc<ClusterState>, node: &Node) -> Result<(), String> {
-    let (shared, id, data) = (Arc::clone(cluster), node.id(), node.data_dir().to_owned());
+async fn copy_data(injector: &Arc<Injector>, node: &Node) -> Result<(), String> {
+    let (shared, id, data) = (Arc::clone(injector), node.id(), node.data_dir().to_owned());
     let copied = spawn_blocking(move || shared.data_corruption.copy(id, &data)).await;
     copied.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
 
 async fn corrupt_data(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     node: &Node,
     corruption: &FileCorruption,
     copy: Option<Result<(), String>>,
 ) -> Result<String, String> {
     copy.transpose()?;
     let _blocked = node.block_starts().await;
-    cluster.resource_limits.thaw(node.id());
+    injector.resource_limits.thaw(node.id());
     node.kill()?;
     // Also if it was killed before: it may not have exited yet.
     let down = node.wait_until_down(EXIT_TIMEOUT).await;
     down.map_err(|why| format!("{why} after SIGKILL"))?;
     let (shared, id, data, corruption) =
-        (Arc::clone(cluster), node.id(), node.data_dir().to_owned(), corruption.clone());
+        (Arc::clone(injector), node.id(), node.data_dir().to_owned(), corruption.clone());
     let done = spawn_blocking(move || shared.data_corruption.corrupt(id, &data, &corruption)).await;
     done.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
 
 /// Restores the data of nodes that do not start with corrupted files, and starts them. Nodes that have served clients
 /// since the corruption keep their data, because a rollback would lose acknowledged writes.
-pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
+pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let (mut seen, mut doubts, mut restored) = (Vec::new(), Vec::new(), Vec::new());
-    for id in cluster.members_where(|state| !state.runs() && !state.starting) {
-        let Some(node) = cluster.nodes.get(&id) else { continue };
-        match restore_data(cluster, node).await {
+    for id in injector.cluster.members_where(|state| !state.runs() && !state.starting) {
+        let Some(node) = injector.cluster.nodes.get(&id) else { continue };
+        match restore_data(injector, node).await {
             Ok(true) => {
                 seen.push(format!("{id}'s data was restored"));
                 restored.push(id);
@@ -175,13 +174,13 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
     if restored.is_empty() {
         seen.push("no data was restored".to_owned());
     }
-    processes::start_after_repair(cluster, restored, seen, doubts).await
+    processes::start_after_repair(injector, restored, seen, doubts).await
 }
 
 /// Restores the data of a stopped node. Returns false if there is no corruption to repair, or if the node was started in the
 /// meantime.
-async fn restore_data(cluster: &Arc<ClusterState>, node: &Node) -> Result<bool, String> {
-    if !cluster.data_corruption.is_repairable(node.id()) {
+async fn restore_data(injector: &Arc<Injector>, node: &Node) -> Result<bool, String> {
+    if !injector.data_corruption.is_repairable(node.id()) {
         return Ok(false);
     }
     let _blocked = node.block_starts().await;
@@ -190,7 +189,7 @@ async fn restore_data(cluster: &Arc<ClusterState>, node: &Node) -> Result<bool, 
     }
     // A terminated process may write to its files until it has exited.
     node.wait_until_down(EXIT_TIMEOUT).await.map_err(|why| why.to_string())?;
-    let (shared, id, data) = (Arc::clone(cluster), node.id(), node.data_dir().to_owned());
+    let (shared, id, data) = (Arc::clone(injector), node.id(), node.data_dir().to_owned());
     let restored = spawn_blocking(move || shared.data_corruption.restore_data(id, &data)).await;
     restored.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }

@@ -3,8 +3,7 @@
 //! Power cuts and disk faults need lossy disks, which must be mounted before the nodes start. Other runs have none,
 //! because every request to such a disk goes through this program.
 
-use super::{PendingResult, Watched, at_once, conclusion, installed, processes};
-use crate::cluster_state::ClusterState;
+use super::{Injector, PendingResult, Watched, at_once, conclusion, installed, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, was_killed};
 use agent::internal::{DiskAnswer, DiskRequest};
@@ -210,10 +209,10 @@ const UNSEEN_SYNCS: &str = "calls of sync() and syncfs() did not reach the disk,
                             node.log has the cause";
 
 /// Watches the lossy disks until one has failed itself. The request that met the failure is not answered meanwhile.
-pub async fn watch(cluster: Arc<ClusterState>) {
-    while !cluster.lossy_disks.mounted().lossy.is_empty() && cluster.lossy_disks.failure().is_none() {
+pub async fn watch(injector: Arc<Injector>) {
+    while !injector.lossy_disks.mounted().lossy.is_empty() && injector.lossy_disks.failure().is_none() {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let shared = Arc::clone(&cluster);
+        let shared = Arc::clone(&injector);
         let _recorded = spawn_blocking(move || shared.lossy_disks.check()).await;
     }
 }
@@ -223,27 +222,24 @@ const ORDINARY: &str = "has an ordinary disk, without the file system that crash
 
 /// Cuts the power of these nodes: kills them, and discards all or a part of their unsynced data, as `unsynced` says; `None`
 /// chooses at random. Later faults wait until this is done, because a node must not be started before.
-pub async fn crash(
-    cluster: &Arc<ClusterState>,
-    nodes: &[NodeId],
-    unsynced: Option<Unsynced>,
-) -> PendingResult {
+pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<Unsynced>) -> PendingResult {
     let (lossy, ordinary): (Vec<NodeId>, Vec<NodeId>) =
-        nodes.iter().partition(|id| cluster.lossy_disks.has(**id));
+        nodes.iter().partition(|id| injector.lossy_disks.has(**id));
     // Until their unsynced data is discarded, no other task may start them.
     let mut blocked = Vec::new();
-    for node in cluster.nodes.values().filter(|node| lossy.contains(&node.id())) {
+    for node in injector.cluster.nodes.values().filter(|node| lossy.contains(&node.id())) {
         blocked.push(node.block_starts().await);
     }
 
     // The power fails now: neither the network nor the disk gets anything from a node while it is being killed.
-    let limits = super::silence::begin(cluster, &lossy);
-    set_off(cluster, lossy.clone(), true).await;
-    lossy.iter().for_each(|id| cluster.resource_limits.thaw(*id));
-    let (killed, mut seen) = processes::signal_nodes(cluster, &lossy, "already down", |node| node.kill());
+    let limits = super::silence::begin(&injector.cluster, &lossy);
+    set_off(injector, lossy.clone(), true).await;
+    lossy.iter().for_each(|id| injector.resource_limits.thaw(*id));
+    let (killed, mut seen) =
+        processes::signal_nodes(&injector.cluster, &lossy, "already down", |node| node.kill());
     seen.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
     let is_spared = |id: &NodeId| killed.iter().all(|(node, _)| node.id() != *id);
-    set_off(cluster, lossy.iter().copied().filter(is_spared).collect(), false).await;
+    set_off(injector, lossy.iter().copied().filter(is_spared).collect(), false).await;
     if killed.is_empty() {
         return at_once(super::skipped(&seen));
     }
@@ -257,11 +253,11 @@ pub async fn crash(
             Some(end) => doubts.push(format!("{id}, process {pid}, exited before it was killed: {end}")),
             None => {
                 doubts.push(format!("{id}, process {pid}, did not exit within {} s", EXIT_TIMEOUT.as_secs()));
-                set_off(cluster, vec![id], false).await;
+                set_off(injector, vec![id], false).await;
                 continue;
             }
         }
-        match power_cut(cluster, id, unsynced).await {
+        match power_cut(injector, id, unsynced).await {
             Ok(lost) => seen.push(format!("{id}: process {pid} was killed; {lost}")),
             Err(why) => doubts.push(format!("{id}: process {pid} was killed; {why}")),
         }
@@ -270,37 +266,33 @@ pub async fn crash(
 }
 
 /// Begins a power cut of the disks of these nodes, or calls it off. If that fails, so does the power cut itself, which reports it.
-async fn set_off(cluster: &Arc<ClusterState>, nodes: Vec<NodeId>, is_off: bool) {
-    let shared = Arc::clone(cluster);
+async fn set_off(injector: &Arc<Injector>, nodes: Vec<NodeId>, is_off: bool) {
+    let shared = Arc::clone(injector);
     let set = move |node| drop(shared.lossy_disks.request(node, DiskRequest::SetOff(is_off)));
     let _reported_later = spawn_blocking(move || nodes.into_iter().for_each(set)).await;
 }
 
 async fn power_cut(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     node: NodeId,
     unsynced: Option<Unsynced>,
 ) -> Result<String, String> {
-    let shared = Arc::clone(cluster);
-    let may_sync_all = cluster.system.starts_other_programs();
+    let shared = Arc::clone(injector);
+    let may_sync_all = injector.cluster.system.starts_other_programs();
     let cut = spawn_blocking(move || shared.lossy_disks.cut_power(node, unsynced, may_sync_all)).await;
     cut.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
 }
 
 /// Injects a fault into the disks of these nodes, such as I/O errors. Nodes without a lossy disk are skipped. The result is
 /// known when the fault has affected a request.
-pub async fn set_disk_faults(
-    cluster: &Arc<ClusterState>,
-    nodes: &[NodeId],
-    fault: DiskFault,
-) -> PendingResult {
+pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: DiskFault) -> PendingResult {
     let (mut faulty, mut skipped) = (Vec::new(), Vec::new());
     for node in nodes.iter().copied() {
-        if !cluster.lossy_disks.has(node) {
+        if !injector.lossy_disks.has(node) {
             skipped.push(format!("{node} {ORDINARY}"));
             continue;
         }
-        let shared = Arc::clone(cluster);
+        let shared = Arc::clone(injector);
         match spawn_blocking(move || shared.lossy_disks.set_disk_faults(node, fault)).await {
             Ok(Ok(before)) => faulty.push((node, before)),
             Ok(Err(error)) => skipped.push(format!("{node} was skipped: {error}")),
@@ -310,11 +302,11 @@ pub async fn set_disk_faults(
     if faulty.is_empty() {
         return at_once(super::skipped(&skipped));
     }
-    let cluster = Arc::clone(cluster);
+    let injector = Arc::clone(injector);
     Box::pin(async move {
         let (mut seen, mut doubts, mut watched) = (Vec::new(), Vec::new(), Watched::default());
         for (node, before) in faulty {
-            match observe_effect(&cluster, node, before, &mut watched).await {
+            match observe_effect(&injector, node, before, &mut watched).await {
                 Some(what) => seen.push(format!("{node}'s disk: {fault}; {what} so far")),
                 None => doubts.push(format!(
                     "{node}'s disk: {fault}, but no request was affected within {} ms",
@@ -332,13 +324,13 @@ pub async fn set_disk_faults(
 
 /// Waits until a disk fault has affected a request.
 async fn observe_effect(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     node: NodeId,
     before: DiskCounters,
     watched: &mut Watched,
 ) -> Option<String> {
     loop {
-        let shared = Arc::clone(cluster);
+        let shared = Arc::clone(injector);
         let now = spawn_blocking(move || shared.lossy_disks.control.disk_counters(node)).await.ok()?.ok()?;
         let errors = now.errors.saturating_sub(before.errors);
         let slow = now.delayed_syncs.saturating_sub(before.delayed_syncs);
@@ -353,8 +345,8 @@ async fn observe_effect(
 
 /// Repairs every disk, and starts the nodes that have exited because of a disk fault. The result is known when they serve
 /// clients; it is doubtful if a disk could not be repaired or a node not started.
-pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
-    let shared = Arc::clone(cluster);
+pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
+    let shared = Arc::clone(injector);
     let disks = match spawn_blocking(move || shared.lossy_disks.repair()).await {
         Ok(disks) => disks,
         Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
@@ -372,11 +364,11 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
         (true, true) => vec!["no disk had a fault".to_owned()],
         (true, false) => Vec::new(),
     };
-    let mut stopped = cluster.members_where(|state| !state.runs() && !state.killed);
+    let mut stopped = injector.cluster.members_where(|state| !state.runs() && !state.killed);
     // A node may exit because of an I/O error only after the repair of its disk. Then the next repair has to start it.
-    let ever_repaired = cluster.lossy_disks.record_repaired(&repaired);
+    let ever_repaired = injector.lossy_disks.record_repaired(&repaired);
     stopped.retain(|node| ever_repaired.contains(node));
-    processes::start_after_repair(cluster, stopped, seen, doubts).await
+    processes::start_after_repair(injector, stopped, seen, doubts).await
 }
 #[cfg(test)]
 mod tests {

@@ -2,8 +2,7 @@
 //! traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
 
 use super::client_links::AllLinks;
-use super::{PendingResult, Watched, at_once, installed};
-use crate::cluster_state::ClusterState;
+use super::{Injector, PendingResult, Watched, at_once, installed};
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use history::{Injection, Link, LinkFault};
@@ -20,12 +19,12 @@ const SETTLING_TIME: Duration = Duration::from_millis(100);
 const LONGEST_SETTLING_TIME: Duration = Duration::from_millis(500);
 
 /// Cuts these links, so that they carry nothing.
-pub fn cut(cluster: &Arc<ClusterState>, links: &[Link]) -> PendingResult {
+pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
     if links.is_empty() {
         return at_once(Injection::Skipped("the fault names no links".to_owned()));
     }
     change(
-        cluster,
+        injector,
         links,
         |condition| condition.cut = true,
         Expected { effect: blocked, lasts: |condition| condition.cut },
@@ -40,11 +39,11 @@ pub fn cut(cluster: &Arc<ClusterState>, links: &[Link]) -> PendingResult {
 }
 
 /// Impairs these links: they delay, lose, duplicate or reorder messages as `impairment` says.
-pub fn impair(cluster: &Arc<ClusterState>, links: &[Link], impairment: LinkFault) -> PendingResult {
+pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -> PendingResult {
     if links.is_empty() {
         return at_once(Injection::Skipped("the fault names no links".to_owned()));
     }
-    let is_stream = AllLinks(cluster).traffic_unit() == TrafficUnit::Chunks;
+    let is_stream = AllLinks(injector).traffic_unit() == TrafficUnit::Chunks;
     if is_stream && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0 {
         let why = "this system's streams cannot be split into messages, so none can be lost, duplicated, reordered or corrupted";
         return at_once(Injection::Skipped(why.to_owned()));
@@ -55,7 +54,7 @@ pub fn impair(cluster: &Arc<ClusterState>, links: &[Link], impairment: LinkFault
     }
     let change_it = move |condition: &mut LinkCondition| condition.impairment = impairment;
     let expected = Expected { effect: |counts| counts.affected(), lasts: is_impaired };
-    change(cluster, links, change_it, expected, impairment_result)
+    change(injector, links, change_it, expected, impairment_result)
 }
 
 /// Returns the result of an impairment, given the traffic of its links since it began.
@@ -77,25 +76,25 @@ fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> Injection {
 }
 
 /// Repairs every cut link.
-pub fn repair_cuts(cluster: &Arc<ClusterState>) -> PendingResult {
-    let links = AllLinks(cluster).links_where(&|condition| condition.cut);
-    repair(cluster, &links, |condition| condition.cut = false)
+pub fn repair_cuts(injector: &Arc<Injector>) -> PendingResult {
+    let links = AllLinks(injector).links_where(&|condition| condition.cut);
+    repair(injector, &links, |condition| condition.cut = false)
 }
 
 /// Removes the impairments of all links.
-pub fn repair_impairments(cluster: &Arc<ClusterState>) -> PendingResult {
-    let links = AllLinks(cluster).links_where(&is_impaired);
-    repair(cluster, &links, |condition| condition.impairment = LinkFault::default())
+pub fn repair_impairments(injector: &Arc<Injector>) -> PendingResult {
+    let links = AllLinks(injector).links_where(&is_impaired);
+    repair(injector, &links, |condition| condition.impairment = LinkFault::default())
 }
 
 /// Repairs links, and reports how many carry traffic again. The repair itself is certain even if the nodes send
 /// nothing.
-fn repair(cluster: &Arc<ClusterState>, links: &[Link], undo: impl Fn(&mut LinkCondition)) -> PendingResult {
+fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondition)) -> PendingResult {
     if links.is_empty() {
         return at_once(installed("no link had a fault"));
     }
     change(
-        cluster,
+        injector,
         links,
         undo,
         Expected { effect: |counts| counts.passed, lasts: |_| false },
@@ -126,22 +125,22 @@ struct Expected {
 
 /// Changes links, waits for the first effect, and concludes the fault's result from the traffic since the change.
 fn change(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     links: &[Link],
     change: impl Fn(&mut LinkCondition),
     expected: Expected,
     conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> Injection + Send + 'static,
 ) -> PendingResult {
-    let network = AllLinks(cluster);
+    let network = AllLinks(injector);
     let changed = network.counts(links).and_then(|before| network.change(links, &change).map(|()| before));
     let before = match changed {
         Ok(before) => before,
         Err(why) => return at_once(Injection::Doubtful(why)),
     };
-    let (cluster, links) = (Arc::clone(cluster), links.to_vec());
+    let (injector, links) = (Arc::clone(injector), links.to_vec());
     Box::pin(async move {
-        match watch(&cluster, &links, &before, expected).await {
-            Ok(seen) => conclude(&seen, AllLinks(&cluster).traffic_unit()),
+        match watch(&injector, &links, &before, expected).await {
+            Ok(seen) => conclude(&seen, AllLinks(&injector).traffic_unit()),
             Err(why) => Injection::Doubtful(why),
         }
     })
@@ -150,12 +149,12 @@ fn change(
 /// Waits until one of these links shows an effect, and a little longer; or until the fault has ended. Returns the traffic of all of them since the
 /// change.
 async fn watch(
-    cluster: &ClusterState,
+    injector: &Injector,
     links: &[Link],
     before: &[LinkCounts],
     Expected { effect, lasts }: Expected,
 ) -> Result<Vec<LinkCounts>, String> {
-    let (network, mut watched, mut first_effect) = (AllLinks(cluster), Watched::default(), None);
+    let (network, mut watched, mut first_effect) = (AllLinks(injector), Watched::default(), None);
     let has_fault = || network.links_where(&lasts).iter().any(|link| links.contains(link));
     let least = if has_fault() { Duration::ZERO } else { REPAIR_TIMEOUT };
     loop {

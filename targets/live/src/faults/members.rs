@@ -1,7 +1,7 @@
 //! Changes of the cluster's members, as an administrator would make them. A change counts as installed when the system
 //! reports the new members.
 
-use super::{PendingResult, processes};
+use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
 use crate::node::{Node, TransitionKind};
 use cluster::{BoxFuture, MembershipController, MembershipInterface, MembershipStep};
@@ -22,19 +22,22 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
 const ADMINISTRATION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Starts the change of members that `fault` describes. A change that is still in progress is abandoned.
-pub fn start_change(site: &Arc<ClusterState>, fault: &Fault) -> PendingResult {
-    let (site, fault, number) = (Arc::clone(site), fault.clone(), site.members.start_change());
+pub fn start_change(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
+    let (injector, fault, number) =
+        (Arc::clone(injector), fault.clone(), injector.cluster.members.start_change());
     Box::pin(async move {
-        let _in_progress = site.members.in_progress.lock().await;
-        let interface = match site.system.membership_interface() {
+        let _in_progress = injector.cluster.members.in_progress.lock().await;
+        let interface = match injector.cluster.system.membership_interface() {
             Ok(interface) => interface,
             Err(why) => return Injection::Skipped(why),
         };
-        let Some(controller) = MembershipController::new(&fault, site.members.size, Time::ZERO) else {
+        let Some(controller) = MembershipController::new(&fault, injector.cluster.members.size, Time::ZERO)
+        else {
             return Injection::Skipped("this fault does not change the members".to_owned());
         };
         let mut change = ChangeInProgress {
-            site: Arc::clone(&site),
+            cluster: Arc::clone(&injector.cluster),
+            injector: Arc::clone(&injector),
             number,
             interface,
             controller: controller.with_interface(interface),
@@ -50,7 +53,9 @@ pub fn start_change(site: &Arc<ClusterState>, fault: &Fault) -> PendingResult {
 
 /// A membership change in progress.
 struct ChangeInProgress {
-    site: Arc<ClusterState>,
+    cluster: Arc<ClusterState>,
+    /// Starts and kills nodes.
+    injector: Arc<Injector>,
     number: u64,
     interface: MembershipInterface,
     controller: MembershipController,
@@ -70,12 +75,12 @@ impl ChangeInProgress {
                 return self.explain(Injection::Doubtful("the members could not be read".to_owned()));
             }
             if is_known && self.is_superseded() {
-                let unfinished = self.site.members.roster(|roster| self.controller.superseded(roster));
+                let unfinished = self.cluster.members.roster(|roster| self.controller.superseded(roster));
                 return self.result().unwrap_or_else(|| self.explain(unfinished));
             }
             if is_known {
                 self.restart_joining_nodes().await;
-                for step in self.site.members.roster(|roster| self.controller.steps(roster)) {
+                for step in self.cluster.members.roster(|roster| self.controller.steps(roster)) {
                     match step {
                         MembershipStep::Start(node) => self.start(node).await,
                         MembershipStep::Stop(node) => self.stop(node).await,
@@ -101,8 +106,8 @@ impl ChangeInProgress {
             if exited.is_empty() {
                 continue;
             }
-            let site = Arc::clone(&self.site);
-            let _in_progress = site.members.in_progress.lock().await;
+            let cluster = Arc::clone(&self.cluster);
+            let _in_progress = cluster.members.in_progress.lock().await;
             if !self.is_superseded() && self.read_members().await {
                 // Exits of members were reported. The other nodes have left.
                 exited.iter().for_each(|daemon| drop(daemon.set_transition(None)));
@@ -116,7 +121,7 @@ impl ChangeInProgress {
 
     /// Returns the result of the change; `None` while it is in progress.
     fn result(&self) -> Option<Injection> {
-        let result = self.site.members.roster(|roster| self.controller.result(roster, self.now()));
+        let result = self.cluster.members.roster(|roster| self.controller.result(roster, self.now()));
         result.map(|result| self.explain(result))
     }
 
@@ -130,29 +135,29 @@ impl ChangeInProgress {
     }
 
     fn is_superseded(&self) -> bool {
-        !self.site.members.is_latest(self.number)
+        !self.cluster.members.is_latest(self.number)
     }
 
     /// Reads the members: from the last status of every node, or by a request to the first node that responds. Returns false
     /// if none does.
     async fn read_members(&mut self) -> bool {
         if !self.reads_members() {
-            for membership in self.site.nodes.values().filter_map(|daemon| daemon.reported_members()) {
-                self.site.members.roster(|roster| roster.observe(membership));
+            for membership in self.cluster.nodes.values().filter_map(|daemon| daemon.reported_members()) {
+                self.cluster.members.roster(|roster| roster.observe(membership));
             }
             return true;
         }
         let exited = self.exited_nodes(TransitionKind::Leaving);
         let administrators = self.administrators();
         if administrators.is_empty() {
-            let role = if self.site.system.has_leader() { "is leader" } else { "serves clients" };
+            let role = if self.cluster.system.has_leader() { "is leader" } else { "serves clients" };
             self.problem = Some(format!("no node {role}"));
         }
         for daemon in administrators {
-            let request = |control| self.site.system.read_members(control);
+            let request = |control| self.cluster.system.read_members(control);
             match self.ask(daemon, "report the members", request).await {
                 Ok(current) => {
-                    self.site.members.roster(|roster| roster.observe_latest(current));
+                    self.cluster.members.roster(|roster| roster.observe_latest(current));
                     self.settle_joined_nodes();
                     self.report_exits_of_members(&exited);
                     return true;
@@ -167,14 +172,14 @@ impl ChangeInProgress {
     /// that serve clients and are not about to leave. If there is none, the system may have refused to remove one, so this
     /// returns the nodes that were to leave and are still members as far as is known.
     fn administrators(&self) -> Vec<Arc<Node>> {
-        let has_leader = self.site.system.has_leader();
-        let nodes = if has_leader { self.site.primaries() } else { self.site.serving() };
-        let nodes: Vec<_> = nodes.iter().filter_map(|node| self.site.nodes.get(node)).cloned().collect();
+        let has_leader = self.cluster.system.has_leader();
+        let nodes = if has_leader { self.cluster.primaries() } else { self.cluster.serving() };
+        let nodes: Vec<_> = nodes.iter().filter_map(|node| self.cluster.nodes.get(node)).cloned().collect();
         let (mut steady, mut changing): (Vec<_>, Vec<_>) =
             nodes.into_iter().partition(|daemon| has_leader || daemon.transition_kind().is_none());
         if steady.is_empty() {
             changing.retain(|daemon| {
-                let is_member = self.site.members.roster(|roster| roster.is_reported_voter(daemon.id()));
+                let is_member = self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id()));
                 is_member && daemon.transition_kind() == Some(TransitionKind::Leaving)
             });
             steady = changing;
@@ -201,15 +206,15 @@ impl ChangeInProgress {
     /// other until one accepts it.
     async fn request_change(&mut self, change: MembershipChange) {
         if let (MembershipChange::Remove(node), true) = (change, self.reads_members())
-            && let Some(daemon) = self.site.nodes.get(&node)
+            && let Some(daemon) = self.cluster.nodes.get(&node)
             && daemon.transition_kind() != Some(TransitionKind::Leaving)
         {
             daemon.set_transition(Some(TransitionKind::Leaving));
         }
         for daemon in self.administrators() {
-            let request = |control| self.site.system.request_change(control, change);
+            let request = |control| self.cluster.system.request_change(control, change);
             match self.ask(daemon, &change.to_string(), request).await {
-                Ok(()) if !self.site.system.has_leader() => return,
+                Ok(()) if !self.cluster.system.has_leader() => return,
                 Ok(()) => {}
                 Err(why) => {
                     tracing::debug!("{why}");
@@ -220,7 +225,7 @@ impl ChangeInProgress {
     }
 
     async fn start(&mut self, node: NodeId) {
-        if let (true, Some(daemon)) = (self.reads_members(), self.site.nodes.get(&node)) {
+        if let (true, Some(daemon)) = (self.reads_members(), self.cluster.nodes.get(&node)) {
             daemon.set_transition(Some(TransitionKind::Joining));
         }
         self.wait_for_start(node).await;
@@ -228,7 +233,7 @@ impl ChangeInProgress {
 
     /// Starts a node and waits until it serves clients or the change is over.
     async fn wait_for_start(&mut self, node: NodeId) {
-        let mut serving = tokio::spawn(processes::start(&self.site, &[node]).await);
+        let mut serving = tokio::spawn(processes::start(&self.injector, &[node]).await);
         while !self.is_over() {
             match timeout(POLL_INTERVAL, &mut serving).await {
                 Err(_) => {}
@@ -243,7 +248,7 @@ impl ChangeInProgress {
     }
 
     async fn stop(&mut self, node: NodeId) {
-        let result = processes::kill(&self.site, &[node]).await;
+        let result = processes::kill(&self.injector, &[node]).await;
         tracing::debug!("stopped {node}, which has left: {result}");
     }
 
@@ -251,8 +256,8 @@ impl ChangeInProgress {
     /// its repair.
     fn exited_nodes(&self, kind: TransitionKind) -> Vec<Arc<Node>> {
         let exited =
-            self.site.members_where(|state| !state.killed && !state.starting && state.process.is_none());
-        let exited = exited.iter().filter_map(|node| self.site.nodes.get(node));
+            self.cluster.members_where(|state| !state.killed && !state.starting && state.process.is_none());
+        let exited = exited.iter().filter_map(|node| self.cluster.nodes.get(node));
         exited.filter(|daemon| daemon.transition_kind() == Some(kind)).cloned().collect()
     }
 
@@ -270,7 +275,7 @@ impl ChangeInProgress {
     /// removal was not the reason.
     fn report_exits_of_members(&self, exited: &[Arc<Node>]) {
         for daemon in exited {
-            if self.site.members.roster(|roster| roster.is_reported_voter(daemon.id())) {
+            if self.cluster.members.roster(|roster| roster.is_reported_voter(daemon.id())) {
                 daemon.set_transition(None).into_iter().for_each(|how| daemon.report_exit(how));
             }
         }
@@ -278,9 +283,9 @@ impl ChangeInProgress {
 
     /// Ends the transition of the nodes that have joined: they serve clients, and the system reports them as members.
     fn settle_joined_nodes(&self) {
-        for node in self.site.serving() {
-            let joined = self.site.members.roster(|roster| roster.is_reported_voter(node));
-            if let Some(daemon) = self.site.nodes.get(&node)
+        for node in self.cluster.serving() {
+            let joined = self.cluster.members.roster(|roster| roster.is_reported_voter(node));
+            if let Some(daemon) = self.cluster.nodes.get(&node)
                 && joined
                 && daemon.transition_kind() == Some(TransitionKind::Joining)
             {

@@ -3,11 +3,12 @@
 //! Faults are injected one after the other, in the order in which they were requested. Observing the effect of a
 //! fault takes time and happens concurrently, so that later faults do not wait for it.
 
-pub(crate) mod client_links;
-pub(crate) mod clock_readings;
-pub(crate) mod clocks;
-pub(crate) mod data_corruption;
+mod client_links;
+mod clock_readings;
+mod clocks;
+mod data_corruption;
 pub(crate) mod disks;
+mod injector;
 mod links;
 mod members;
 pub(crate) mod own;
@@ -16,7 +17,8 @@ pub(crate) mod resource_limits;
 mod silence;
 pub(crate) mod thread_delays;
 
-use crate::cluster_state::ClusterState;
+pub use injector::Injector;
+
 use cluster::ClusterEvent;
 use history::{Evidence, Fault, FaultKind, Injection};
 use std::future::Future;
@@ -32,10 +34,10 @@ type PendingResult = Pin<Box<dyn Future<Output = Injection> + Send>>;
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.
-pub async fn serve(cluster: Arc<ClusterState>, mut faults: mpsc::UnboundedReceiver<Fault>) {
+pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<Fault>) {
     while let Some(fault) = faults.recv().await {
-        let observation = inject(&cluster, &fault).await;
-        let events = cluster.events.clone();
+        let observation = inject(&injector, &fault).await;
+        let events = injector.cluster.events.clone();
         tokio::spawn(async move {
             let result = observation.await;
             // If the receiver is gone, the run is over.
@@ -45,57 +47,57 @@ pub async fn serve(cluster: Arc<ClusterState>, mut faults: mpsc::UnboundedReceiv
 }
 
 /// Injects or repairs a fault.
-async fn inject(cluster: &Arc<ClusterState>, fault: &Fault) -> PendingResult {
+async fn inject(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
     if let Some(fault) = fault.as_own() {
-        return own::apply(cluster, fault);
+        return own::apply(injector, fault);
     }
     match fault {
-        Fault::Cut { links, .. } => links::cut(cluster, links),
-        Fault::Impair { links, trouble } => links::impair(cluster, links, *trouble),
-        Fault::Kill { nodes } => processes::kill(cluster, nodes),
-        Fault::Terminate { nodes } => processes::terminate(cluster, nodes),
-        Fault::Start { nodes } => processes::start(cluster, nodes).await,
-        Fault::Pause { nodes } => processes::pause(cluster, nodes).await,
-        Fault::Resume { nodes } => processes::resume(cluster, nodes).await,
-        Fault::Repair { kind: FaultKind::Partition } => links::repair_cuts(cluster),
-        Fault::Repair { kind: FaultKind::Packets } => links::repair_impairments(cluster),
+        Fault::Cut { links, .. } => links::cut(injector, links),
+        Fault::Impair { links, trouble } => links::impair(injector, links, *trouble),
+        Fault::Kill { nodes } => processes::kill(injector, nodes),
+        Fault::Terminate { nodes } => processes::terminate(injector, nodes),
+        Fault::Start { nodes } => processes::start(injector, nodes).await,
+        Fault::Pause { nodes } => processes::pause(injector, nodes).await,
+        Fault::Resume { nodes } => processes::resume(injector, nodes).await,
+        Fault::Repair { kind: FaultKind::Partition } => links::repair_cuts(injector),
+        Fault::Repair { kind: FaultKind::Packets } => links::repair_impairments(injector),
         Fault::Repair { kind: FaultKind::Kill | FaultKind::Crash } => {
-            let killed = cluster.members_where(|state| state.killed || state.start_failed);
+            let killed = injector.cluster.members_where(|state| state.killed || state.start_failed);
             if killed.is_empty() {
                 at_once(installed("no node was down because of a fault"))
             } else {
-                processes::start(cluster, &killed).await
+                processes::start(injector, &killed).await
             }
         }
         Fault::Repair { kind: FaultKind::Pause } => {
-            let paused = cluster.members_where(|state| state.paused);
+            let paused = injector.cluster.members_where(|state| state.paused);
             if paused.is_empty() {
                 at_once(installed("no node was paused"))
             } else {
-                processes::resume(cluster, &paused).await
+                processes::resume(injector, &paused).await
             }
         }
-        Fault::Repair { kind: FaultKind::Clock } => clocks::repair(cluster).await,
-        Fault::Repair { kind: FaultKind::Disk } => disks::repair(cluster).await,
-        Fault::Press { nodes, pressure } => resource_limits::limit_nodes(cluster, nodes, *pressure).await,
-        Fault::Repair { kind: FaultKind::Pressure } => resource_limits::repair(cluster).await,
-        Fault::Damage { nodes, damage } => data_corruption::corrupt(cluster, nodes, damage).await,
-        Fault::Repair { kind: FaultKind::Damage } => data_corruption::repair(cluster).await,
+        Fault::Repair { kind: FaultKind::Clock } => clocks::repair(injector).await,
+        Fault::Repair { kind: FaultKind::Disk } => disks::repair(injector).await,
+        Fault::Press { nodes, pressure } => resource_limits::limit_nodes(injector, nodes, *pressure).await,
+        Fault::Repair { kind: FaultKind::Pressure } => resource_limits::repair(injector).await,
+        Fault::Damage { nodes, damage } => data_corruption::corrupt(injector, nodes, damage).await,
+        Fault::Repair { kind: FaultKind::Damage } => data_corruption::repair(injector).await,
         Fault::Members { .. } | Fault::Repair { kind: FaultKind::Members } => {
-            members::start_change(cluster, fault)
+            members::start_change(injector, fault)
         }
-        Fault::Crash { nodes, unsynced } => disks::crash(cluster, nodes, *unsynced).await,
-        Fault::Sicken { nodes, illness } => disks::set_disk_faults(cluster, nodes, *illness).await,
-        Fault::Skew { nodes, jump_ms, rate_ppm } => clocks::skew(cluster, nodes, *jump_ms, *rate_ppm).await,
+        Fault::Crash { nodes, unsynced } => disks::crash(injector, nodes, *unsynced).await,
+        Fault::Sicken { nodes, illness } => disks::set_disk_faults(injector, nodes, *illness).await,
+        Fault::Skew { nodes, jump_ms, rate_ppm } => clocks::skew(injector, nodes, *jump_ms, *rate_ppm).await,
     }
 }
 
 /// Repairs all faults of external nodes, which this program did not start and which keep running after the test. Returns
 /// what could not be repaired.
-pub async fn repair_all(cluster: &Arc<ClusterState>) -> Vec<String> {
+pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     let mut left = Vec::new();
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock, FaultKind::Kill] {
-        match inject(cluster, &Fault::Repair { kind }).await.await {
+        match inject(injector, &Fault::Repair { kind }).await.await {
             Injection::Doubtful(why) => left.push(why),
             Injection::Installed(_) | Injection::Skipped(_) => {}
         }

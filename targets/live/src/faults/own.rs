@@ -1,8 +1,7 @@
 //! Faults that the user has defined: commands, rolling restarts, and restores from a backup. One counts as installed when all its
 //! steps have succeeded.
 
-use super::{PendingResult, at_once, installed, processes};
-use crate::cluster_state::ClusterState;
+use super::{Injector, PendingResult, at_once, installed, processes};
 use crate::node::ProcessState;
 use cluster::{OwnRestart, OwnStep};
 use history::own_fault::OwnFault;
@@ -22,32 +21,29 @@ pub struct OwnFaults {
     pending: BTreeSet<String>,
 }
 
-fn state(cluster: &ClusterState) -> MutexGuard<'_, OwnFaults> {
-    cluster.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
+fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
+    injector.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Injects or repairs a fault. That may take long, so faults of other kinds do not wait for it.
-pub fn apply(
-    cluster: &Arc<ClusterState>,
-    OwnFault { name, nodes, repair, .. }: OwnFault<'_>,
-) -> PendingResult {
-    if !repair && !state(cluster).pending.insert(name.to_owned()) {
+pub fn apply(injector: &Arc<Injector>, OwnFault { name, nodes, repair, .. }: OwnFault<'_>) -> PendingResult {
+    if !repair && !state(injector).pending.insert(name.to_owned()) {
         return at_once(Injection::Skipped(format!("the last {name} is still in progress")));
     }
-    let (cluster, name, nodes, (turn, done)) =
-        (Arc::clone(cluster), name.to_owned(), nodes.to_vec(), oneshot::channel());
-    let before = state(&cluster).last.replace(done);
+    let (injector, name, nodes, (turn, done)) =
+        (Arc::clone(injector), name.to_owned(), nodes.to_vec(), oneshot::channel());
+    let before = state(&injector).last.replace(done);
     Box::pin(async move {
         let _turn = turn;
         if let Some(before) = before {
             let _closed = before.await;
         }
         let seen = if repair {
-            repair_nodes(&cluster, &name).await
+            repair_nodes(&injector, &name).await
         } else {
-            state(&cluster).affected.entry(name.clone()).or_default().extend(&nodes);
-            let seen = inject(&cluster, &name, &nodes).await;
-            state(&cluster).pending.remove(&name);
+            state(&injector).affected.entry(name.clone()).or_default().extend(&nodes);
+            let seen = inject(&injector, &name, &nodes).await;
+            state(&injector).pending.remove(&name);
             seen
         };
         match seen {
@@ -60,29 +56,29 @@ pub fn apply(
 
 /// Repairs the faults that are still in force when the cluster stops, as after an error or with `--no-heal`. They may have changed
 /// something that outlives the nodes.
-pub async fn repair_all(cluster: Arc<ClusterState>) {
-    let last = state(&cluster).last.take();
+pub async fn repair_all(injector: Arc<Injector>) {
+    let last = state(&injector).last.take();
     if let Some(last) = last {
         let _closed = last.await;
     }
 
-    let names: Vec<String> = state(&cluster).affected.keys().cloned().collect();
+    let names: Vec<String> = state(&injector).affected.keys().cloned().collect();
     for name in names {
-        if let Err(why) = repair_nodes(&cluster, &name).await {
+        if let Err(why) = repair_nodes(&injector, &name).await {
             tracing::warn!("the fault {name} may still be in force: {why}");
         }
     }
 }
 
 /// Repairs a fault on all its nodes, even if that fails on one. The next repair tries those again.
-async fn repair_nodes(cluster: &ClusterState, name: &str) -> Result<Vec<String>, String> {
-    let nodes = state(cluster).affected.get(name).cloned().unwrap_or_default();
+async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<String>, String> {
+    let nodes = state(injector).affected.get(name).cloned().unwrap_or_default();
     let (mut seen, mut errors) = (Vec::new(), Vec::new());
     for node in nodes {
-        match steps(cluster, name, OwnStep::Repair, &[node]).await {
+        match steps(injector, name, OwnStep::Repair, &[node]).await {
             Ok(shown) => {
                 seen.extend(shown);
-                state(cluster).affected.entry(name.to_owned()).or_default().remove(&node);
+                state(injector).affected.entry(name.to_owned()).or_default().remove(&node);
             }
             Err(why) => errors.push(why),
         }
@@ -90,12 +86,12 @@ async fn repair_nodes(cluster: &ClusterState, name: &str) -> Result<Vec<String>,
     if errors.is_empty() { Ok(seen) } else { Err(errors.join("; ")) }
 }
 
-async fn inject(cluster: &Arc<ClusterState>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
+async fn inject(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
     // On all nodes first, because the injection on one may show on the others.
-    let _optional = steps(cluster, name, OwnStep::Baseline, nodes).await;
+    let _optional = steps(injector, name, OwnStep::Baseline, nodes).await;
 
-    let mut seen = steps(cluster, name, OwnStep::Inject, nodes).await?;
-    let groups: Vec<Vec<NodeId>> = match cluster.system.own_restart(name) {
+    let mut seen = steps(injector, name, OwnStep::Inject, nodes).await?;
+    let groups: Vec<Vec<NodeId>> = match injector.cluster.system.own_restart(name) {
         Some(OwnRestart::Roles(roles)) => {
             roles.into_iter().filter(|role| nodes.iter().any(|node| role.contains(node))).collect()
         }
@@ -103,25 +99,26 @@ async fn inject(cluster: &Arc<ClusterState>, name: &str, nodes: &[NodeId]) -> Re
         None => Vec::new(),
     };
     for group in groups {
-        seen.extend(restart(cluster, name, &group).await?);
+        seen.extend(restart(injector, name, &group).await?);
     }
-    seen.extend(steps(cluster, name, OwnStep::Observe, nodes).await?);
+    seen.extend(steps(injector, name, OwnStep::Observe, nodes).await?);
     Ok(seen)
 }
 
 /// Stops these nodes, and starts them as the fault says.
-async fn restart(cluster: &Arc<ClusterState>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
-    let healthy = cluster.members_where(|state: &ProcessState| state.runs() && !state.paused);
+async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
+    let healthy = injector.cluster.members_where(|state: &ProcessState| state.runs() && !state.paused);
     // Otherwise this would end another fault.
     if let Some(node) = nodes.iter().find(|node| !healthy.contains(node)) {
         return Err(format!("{node} was not restarted, because it is down or paused"));
     }
-    let is_rolling = cluster.system.own_restart(name) == Some(OwnRestart::Rolling);
+    let is_rolling = injector.cluster.system.own_restart(name) == Some(OwnRestart::Rolling);
     // A node that ignores SIGTERM is killed. One that does not exit fails to start.
     let _stopped =
-        if is_rolling { processes::terminate(cluster, nodes) } else { processes::kill(cluster, nodes) }.await;
-    let changed = steps(cluster, name, OwnStep::Reconfigure, nodes).await;
-    match processes::start(cluster, nodes).await.await {
+        if is_rolling { processes::terminate(injector, nodes) } else { processes::kill(injector, nodes) }
+            .await;
+    let changed = steps(injector, name, OwnStep::Reconfigure, nodes).await;
+    match processes::start(injector, nodes).await.await {
         Injection::Installed(started) => Ok([changed?, vec![started.0]].concat()),
         Injection::Skipped(why) | Injection::Doubtful(why) => Err(why),
     }
@@ -129,15 +126,19 @@ async fn restart(cluster: &Arc<ClusterState>, name: &str, nodes: &[NodeId]) -> R
 
 /// Takes one step on each node. Returns what they show.
 async fn steps(
-    cluster: &ClusterState,
+    injector: &Injector,
     name: &str,
     step: OwnStep,
     nodes: &[NodeId],
 ) -> Result<Vec<String>, String> {
     let mut seen = Vec::new();
     for node in nodes {
-        let shown =
-            cluster.system.own_step(name, step, *node).await.map_err(|why| format!("{node}: {why}"))?;
+        let shown = injector
+            .cluster
+            .system
+            .own_step(name, step, *node)
+            .await
+            .map_err(|why| format!("{node}: {why}"))?;
         seen.extend((!shown.is_empty()).then(|| format!("{node}: {shown}")));
     }
     Ok(seen)

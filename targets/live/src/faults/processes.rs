@@ -2,7 +2,7 @@
 //! exit or state of the process.
 
 use super::client_links::AllLinks;
-use super::{PendingResult, at_once, clocks, conclusion, resource_limits, silence};
+use super::{Injector, PendingResult, at_once, clocks, conclusion, resource_limits, silence};
 use crate::cluster_state::ClusterState;
 use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, exited_on_sigterm, was_killed};
 use history::{Injection, NodeId};
@@ -23,10 +23,10 @@ const RESTART_DELAY: Duration = Duration::from_millis(250);
 pub type SignalledNodes = Vec<(Arc<Node>, NodeProcess)>;
 
 /// Sends SIGKILL to the processes of these nodes. The result is known when they have exited.
-pub fn kill(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not even react to SIGKILL.
-    nodes.iter().for_each(|id| cluster.resource_limits.thaw(*id));
-    let (signalled, skipped) = signal_nodes(cluster, nodes, "already down", |node| node.kill());
+    nodes.iter().for_each(|id| injector.resource_limits.thaw(*id));
+    let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "already down", |node| node.kill());
     if signalled.is_empty() {
         return at_once(super::skipped(&skipped));
     }
@@ -45,15 +45,15 @@ pub fn kill(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
 }
 
 /// Terminates these nodes (SIGTERM), and kills those that have not exited after [`SIGNAL_TIMEOUT`].
-pub fn terminate(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     // A frozen process does not react to SIGTERM.
-    nodes.iter().for_each(|id| cluster.resource_limits.thaw(*id));
+    nodes.iter().for_each(|id| injector.resource_limits.thaw(*id));
     let (signalled, skipped) =
-        signal_nodes(cluster, nodes, "paused or already down", |node| node.terminate());
+        signal_nodes(&injector.cluster, nodes, "paused or already down", |node| node.terminate());
     if signalled.is_empty() {
         return at_once(super::skipped(&skipped));
     }
-    let (sent, hosts) = (Instant::now(), Arc::clone(&cluster.hosts));
+    let (sent, hosts) = (Instant::now(), Arc::clone(&injector.cluster.hosts));
     Box::pin(async move {
         let (mut seen, mut doubts) = (skipped, Vec::new());
         for (node, process) in signalled {
@@ -86,17 +86,17 @@ pub fn terminate(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult
 
 /// Starts those of these nodes that are down, and applies their clock faults and resource limits again. The result is known
 /// when they serve clients. It is doubtful if that takes too long, but clients use such a node as soon as it is ready.
-pub async fn start(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
+pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let (mut started, mut doubts, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
-    for node in nodes.iter().filter_map(|id| cluster.nodes.get(id)) {
-        skipped.extend(silence::end(cluster, node).await);
-        match node.start(cluster.members.joined_cluster(node.id())).await {
+    for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
+        skipped.extend(silence::end(&injector.cluster, node).await);
+        match node.start(injector.cluster.members.joined_cluster(node.id())).await {
             Ok(None) => skipped.push(format!("{} was already running", node.id())),
             Ok(Some(pid)) => {
-                doubts.extend(AllLinks(cluster).refresh(node.id()).err());
+                doubts.extend(AllLinks(injector).refresh(node.id()).err());
                 // Other programs do not run yet.
-                let later = cluster.system.starts_other_programs();
-                let clock_fault = if later { None } else { clocks::reapply(cluster, node, pid).await };
+                let later = injector.cluster.system.starts_other_programs();
+                let clock_fault = if later { None } else { clocks::reapply(injector, node, pid).await };
                 started.push((Arc::clone(node), pid, clock_fault));
             }
             Err(error) => {
@@ -108,24 +108,24 @@ pub async fn start(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResu
     if started.is_empty() && doubts.is_empty() {
         return at_once(super::skipped(&skipped));
     }
-    let cluster = Arc::clone(cluster);
+    let injector = Arc::clone(injector);
     Box::pin(async move {
         let mut seen = skipped;
         for (node, pid, mut clock_fault) in started {
-            match node.wait_until_serving(pid, cluster.system.start_timeout()).await {
+            match node.wait_until_serving(pid, injector.cluster.system.start_timeout()).await {
                 Ok(status) => {
-                    cluster.data_corruption.record_serving(node.id());
+                    injector.data_corruption.record_serving(node.id());
                     seen.push(format!("{}, process {pid}, serves in term {}", node.id(), status.term));
                 }
                 Err(why) => {
                     doubts.push(format!("{}: {why}", node.id()));
-                    tokio::spawn(wait_for_late_start(Arc::clone(&cluster), Arc::clone(&node), pid));
+                    tokio::spawn(wait_for_late_start(Arc::clone(&injector), Arc::clone(&node), pid));
                 }
             }
-            if cluster.system.starts_other_programs() {
-                clock_fault = clocks::reapply(&cluster, &node, pid).await;
+            if injector.cluster.system.starts_other_programs() {
+                clock_fault = clocks::reapply(&injector, &node, pid).await;
             }
-            match resource_limits::reapply(&cluster, &node).await {
+            match resource_limits::reapply(&injector, &node).await {
                 None => {}
                 Some(Ok(how)) => seen.push(how),
                 Some(Err(why)) => doubts.push(why),
@@ -144,31 +144,31 @@ pub async fn start(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResu
 }
 
 /// Takes the place of the restart policies of containers, which would also end kills. It runs until it is cancelled.
-pub async fn restart_exited(cluster: Arc<ClusterState>) {
-    while cluster.hosts.are_external() {
+pub async fn restart_exited(injector: Arc<Injector>) {
+    while injector.cluster.hosts.are_external() {
         sleep(RESTART_DELAY).await;
-        for (id, node) in &cluster.nodes {
+        for (id, node) in &injector.cluster.nodes {
             let has_failed = node.state(|state| {
                 let has_failed =
                     state.exit_status.map(|end| !end.success()).or(state.start_failed.then_some(true));
                 has_failed.filter(|_| !state.killed)
             });
-            if has_failed.is_some_and(|has_failed| cluster.hosts.restarts(*id, has_failed)) {
-                tokio::spawn(start(&cluster, &[*id]).await);
+            if has_failed.is_some_and(|has_failed| injector.cluster.hosts.restarts(*id, has_failed)) {
+                tokio::spawn(start(&injector, &[*id]).await);
             }
         }
     }
 }
 
 /// Waits until a node that was not ready in time serves clients, or until its process `pid` exits or is killed.
-async fn wait_for_late_start(cluster: Arc<ClusterState>, node: Arc<Node>, pid: Pid) {
+async fn wait_for_late_start(injector: Arc<Injector>, node: Arc<Node>, pid: Pid) {
     if node.wait_until_serving(pid, LATE_START_TIMEOUT).await.is_err() {
         return;
     }
-    cluster.data_corruption.record_serving(node.id());
+    injector.data_corruption.record_serving(node.id());
     // Programs that were started since the time limit have true clocks.
-    if cluster.system.starts_other_programs()
-        && let Some(Err(why)) = clocks::reapply(&cluster, &node, pid).await
+    if injector.cluster.system.starts_other_programs()
+        && let Some(Err(why)) = clocks::reapply(&injector, &node, pid).await
     {
         tracing::warn!("{why}");
     }
@@ -177,18 +177,18 @@ async fn wait_for_late_start(cluster: Arc<ClusterState>, node: Arc<Node>, pid: P
 /// Ends a repair: starts these nodes, which are down because of the fault, and those whose last start failed. `seen` and
 /// `doubts` are what the repair has shown so far.
 pub async fn start_after_repair(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     mut nodes: Vec<NodeId>,
     mut seen: Vec<String>,
     mut doubts: Vec<String>,
 ) -> PendingResult {
-    let mut not_started = cluster.members_where(|state| state.start_failed);
+    let mut not_started = injector.cluster.members_where(|state| state.start_failed);
     not_started.retain(|node| !nodes.contains(node));
     nodes.extend(not_started);
     if nodes.is_empty() {
         return at_once(conclusion(seen, doubts));
     }
-    let started = start(cluster, &nodes).await;
+    let started = start(injector, &nodes).await;
     Box::pin(async move {
         match started.await {
             Injection::Installed(evidence) => seen.push(evidence.0),
@@ -200,24 +200,24 @@ pub async fn start_after_repair(
 }
 
 /// Stops the processes of these nodes with SIGSTOP. The result is known when the kernel reports them as stopped.
-pub async fn pause(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
-    let turn = Arc::clone(&cluster.pausing).lock_owned().await;
+pub async fn pause(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
+    let turn = Arc::clone(&injector.pausing).lock_owned().await;
     let stop = |node: &Node| {
-        if cluster.resource_limits.is_frozen(node.id()) {
+        if injector.resource_limits.is_frozen(node.id()) {
             return Ok(None);
         }
         node.signal(Signal::SIGSTOP, |state| !state.killed && !std::mem::replace(&mut state.paused, true))
     };
-    let (signalled, skipped) = signal_nodes(cluster, nodes, "down, frozen or paused already", stop);
+    let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "down, frozen or paused already", stop);
     check_stopped(signalled, skipped, true, turn)
 }
 
 /// Resumes the paused processes of these nodes with SIGCONT. The result is known when the kernel reports them as running.
-pub async fn resume(cluster: &Arc<ClusterState>, nodes: &[NodeId]) -> PendingResult {
-    let turn = Arc::clone(&cluster.pausing).lock_owned().await;
+pub async fn resume(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
+    let turn = Arc::clone(&injector.pausing).lock_owned().await;
     let resume_process =
         |node: &Node| node.signal(Signal::SIGCONT, |state| std::mem::take(&mut state.paused));
-    let (signalled, skipped) = signal_nodes(cluster, nodes, "not paused", resume_process);
+    let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "not paused", resume_process);
     check_stopped(signalled, skipped, false, turn)
 }
 
@@ -275,4 +275,42 @@ pub fn signal_nodes(
         }
     }
     (signalled, skipped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::platform::Platform;
+    use crate::platforms::local::LocalPlatform;
+    use crate::sleeper::SlowSystem;
+    use cluster::Framing;
+    use history::Rng;
+    use std::sync::mpsc;
+    use tokio::time::timeout;
+
+    #[test]
+    fn a_node_that_was_not_ready_in_time_after_a_fault_serves_clients_later() {
+        let (directory, rng, id) = (tempfile::tempdir().unwrap(), Rng::new(1), NodeId(1));
+        let (runtime, hosts) = LocalPlatform.set_up(&[id], Framing::Opaque, &rng).unwrap();
+        let (system, (events, _receiver)) = (Arc::new(SlowSystem::default()), mpsc::channel());
+        let cluster =
+            ClusterState::set_up(system, hosts, (&[id], &[]), directory.path(), &rng, false, events).unwrap();
+        let cluster = Arc::new(cluster);
+        let injector = Arc::new(Injector::new(Arc::clone(&cluster), &rng));
+        let (started, served) = runtime.block_on(async {
+            let started = start(&injector, &[id]).await.await;
+            let serves = async {
+                while cluster.serving().is_empty() {
+                    sleep(Duration::from_millis(5)).await;
+                }
+            };
+            (started, timeout(Duration::from_secs(10), serves).await)
+        });
+        let node = &cluster.nodes[&id];
+        node.kill().unwrap();
+        runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
+        node.join_thread();
+        assert!(matches!(started, Injection::Doubtful(_)), "{started:?}");
+        assert!(served.is_ok(), "it was never contacted again");
+    }
 }

@@ -1,15 +1,13 @@
 //! Resource limits. A limit counts as installed when the kernel's statistics show that the node reached it.
 
-use super::{PendingResult, at_once, conclusion, installed, processes};
-use crate::cluster_state::ClusterState;
+use super::{Injector, PendingResult, at_once, conclusion, installed, processes};
 use crate::control::node_control::NodeControl;
-use crate::docker::RunId;
 use crate::node::Node;
+use crate::run_id::RunId;
 use history::{Injection, NodeId, Pressure};
-use linux::cgroup::{self, CgroupError, CgroupStats, Limit};
+use linux::cgroup::{self, CgroupStats, Limit};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -119,27 +117,6 @@ pub fn check_support() -> Result<(), String> {
         .try_for_each(|pressure| cgroup::check_support(&probe, limit(pressure)))
 }
 
-/// Removes the control groups by which ended runs limited their nodes, for `tribunal clean`. Returns their paths.
-///
-/// # Errors
-/// If one cannot be removed.
-pub fn clean() -> Vec<Result<PathBuf, CgroupError>> {
-    remove_groups(RunId::is_over)
-}
-
-/// Removes the control groups by which the runs that `of` selects limited their nodes. Returns their paths.
-///
-/// # Errors
-/// If one cannot be removed.
-pub fn remove_groups(of: impl Fn(RunId) -> bool) -> Vec<Result<PathBuf, CgroupError>> {
-    let selected = |group: &PathBuf| {
-        let name = group.file_name().and_then(|name| name.to_str());
-        name.and_then(RunId::parse).is_some_and(&of)
-    };
-    let groups = cgroup::find(crate::docker::LABEL).into_iter().filter(selected);
-    groups.map(|group| cgroup::remove_group(&group).map(|()| group)).collect()
-}
-
 fn limit(pressure: Pressure) -> Limit {
     match pressure {
         Pressure::Cpu { permille } => Limit::Cpu { permille },
@@ -152,10 +129,10 @@ fn limit(pressure: Pressure) -> Limit {
 const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Limits the CPU time or memory of these nodes, or freezes them, as `pressure` says.
-pub async fn limit_nodes(cluster: &Arc<ClusterState>, nodes: &[NodeId], pressure: Pressure) -> PendingResult {
+pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: Pressure) -> PendingResult {
     let (mut limited, mut skipped) = (Vec::new(), Vec::new());
-    for node in nodes.iter().filter_map(|id| cluster.nodes.get(id)) {
-        match limit_node(cluster, node, pressure).await {
+    for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
+        match limit_node(injector, node, pressure).await {
             Ok(before) => limited.push((node.id(), before)),
             Err(why) => skipped.push(why),
         }
@@ -163,13 +140,13 @@ pub async fn limit_nodes(cluster: &Arc<ClusterState>, nodes: &[NodeId], pressure
     if limited.is_empty() {
         return at_once(super::skipped(&skipped));
     }
-    let cluster = Arc::clone(cluster);
+    let injector = Arc::clone(injector);
     Box::pin(async move {
         let (mut seen, mut unaffected, deadline) =
             (skipped, Vec::new(), Instant::now() + OBSERVATION_TIMEOUT);
         let count = seen.len();
         for (id, before) in limited {
-            match observe_effect(&cluster, id, pressure, before, deadline).await {
+            match observe_effect(&injector, id, pressure, before, deadline).await {
                 Ok(what) => seen.push(what),
                 Err(why) => unaffected.push(why),
             }
@@ -188,21 +165,21 @@ pub async fn limit_nodes(cluster: &Arc<ClusterState>, nodes: &[NodeId], pressure
 ///
 /// # Errors
 /// If the limit cannot be set: a text that says so, for the result of the start.
-pub async fn reapply(cluster: &Arc<ClusterState>, node: &Arc<Node>) -> Option<Result<String, String>> {
-    let pressure = cluster.resource_limits.of(node.id())?;
-    let limited = limit_node(cluster, node, pressure).await;
+pub async fn reapply(injector: &Arc<Injector>, node: &Arc<Node>) -> Option<Result<String, String>> {
+    let pressure = injector.resource_limits.of(node.id())?;
+    let limited = limit_node(injector, node, pressure).await;
     Some(limited.map(|_| format!("{} is limited again: {pressure}", node.id())))
 }
 
 async fn limit_node(
-    cluster: &Arc<ClusterState>,
+    injector: &Arc<Injector>,
     node: &Node,
     pressure: Pressure,
 ) -> Result<CgroupStats, String> {
     let id = node.id();
     let pid = node.state(|state| state.process.as_ref().filter(|_| state.runs()).map(|process| process.pid));
     let pid = pid.ok_or_else(|| format!("{id} was down"))?;
-    let shared = Arc::clone(cluster);
+    let shared = Arc::clone(injector);
     match spawn_blocking(move || shared.resource_limits.limit(id, pid, pressure)).await {
         Ok(limited) => limited.map_err(|why| format!("{id} was skipped: {why}")),
         Err(panic) => Err(format!("{id} was skipped: {panic}; please report this bug")),
@@ -211,14 +188,14 @@ async fn limit_node(
 
 /// Waits until the kernel reports that the node reached its limit, and describes that.
 async fn observe_effect(
-    cluster: &ClusterState,
+    injector: &Injector,
     node: NodeId,
     pressure: Pressure,
     before: CgroupStats,
     deadline: Instant,
 ) -> Result<String, String> {
     loop {
-        let now = match cluster.resource_limits.stats(node) {
+        let now = match injector.resource_limits.stats(node) {
             Some(Ok(now)) => now,
             // A container's control group is removed with the container, also if the kernel has killed that for lack
             // of memory.
@@ -253,8 +230,8 @@ async fn observe_effect(
 }
 
 /// Removes all limits, and starts the nodes that the kernel has killed for lack of memory.
-pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
-    let shared = Arc::clone(cluster);
+pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
+    let shared = Arc::clone(injector);
     let limited = match spawn_blocking(move || shared.resource_limits.remove_all()).await {
         Ok(limited) => limited,
         Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
@@ -272,9 +249,9 @@ pub async fn repair(cluster: &Arc<ClusterState>) -> PendingResult {
             killed_by_limit.push(node);
         }
     }
-    let down = cluster.members_where(|state| !state.runs() && !state.killed && !state.starting);
+    let down = injector.cluster.members_where(|state| !state.runs() && !state.killed && !state.starting);
     killed_by_limit.retain(|node| down.contains(node));
-    processes::start_after_repair(cluster, killed_by_limit, seen, doubts).await
+    processes::start_after_repair(injector, killed_by_limit, seen, doubts).await
 }
 #[cfg(test)]
 mod tests {

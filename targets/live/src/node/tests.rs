@@ -1,8 +1,8 @@
 //! Tests nodes with processes that do nothing.
 
 use super::*;
-use crate::hosts::LocalPlatform;
 use crate::platform::{Placement, Platform};
+use crate::platforms::local::LocalPlatform;
 use crate::sleeper::Sleeper;
 use cluster::Framing;
 use history::Rng;

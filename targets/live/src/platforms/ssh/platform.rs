@@ -3,12 +3,13 @@
 //! Links are cut and impaired at the receiving host, which drops or delays packets from the data addresses of other
 //! hosts. Other traffic is not affected, so the controller's connections keep working.
 
-use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, runtime};
+use super::{AgentProgram, HostLine, RemoteHost, SshOptions, probe};
 use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::ssh::{AgentProgram, HostLine, RemoteHost, SshOptions, probe};
+use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
+use crate::platforms::runtime;
 use agent::internal::{AnyRequest, DiskAnswer, DiskRequest};
 use agent::protocol::{self, Answer, ProcessState, Request};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
@@ -98,7 +99,7 @@ impl Platform for SshPlatform {
     }
 
     fn no_spares_advice(&self) -> &'static str {
-        crate::ssh::NEEDS_SPARES
+        super::NEEDS_SPARES
     }
 
     fn is_local(&self) -> bool {

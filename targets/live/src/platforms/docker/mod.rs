@@ -1,34 +1,39 @@
-//! Containers: the engine's command line, images, networks, and packet filters in them.
+//! Nodes in containers: those that a run creates (`platform.rs`), those of a Compose file (`compose/`), and existing ones
+//! (`external.rs`).
 //!
 //! The engine creates and removes containers. Faults are injected from the host, through a container's processes and
 //! its network namespace.
 
 mod compose;
 mod container;
+mod container_control;
 mod container_info;
 mod container_network;
 mod container_process;
 mod engine;
 mod engine_location;
+mod external;
 mod image;
 mod leftovers;
+mod platform;
 mod resources;
 mod selinux;
 mod tcp_sockets;
 mod undo_log;
 
-pub use crate::run_id::{LABEL, RunId};
 pub use compose::file::{ComposeFile, ComposeService};
+pub use compose::platform::{ComposePlatform, ComposeRun};
 pub use compose::project::{Project, ServiceNode};
 pub use compose::running::containers as compose_containers;
 pub use compose::sources::split as compose_files;
 pub use container::{AttachedCommand, Container};
 pub use container_info::{Attachment, ContainerInfo};
-pub use container_network::{ContainerNetwork, addresses as local_addresses};
+pub use container_network::ContainerNetwork;
 pub use container_process::ContainerProcess;
 pub use engine::Engine;
 pub use image::{program, pull_if_missing, unpack};
 pub use leftovers::{clean, remove};
+pub use platform::{ContainerizedSystem, DockerOptions, DockerPlatform};
 pub use resources::DockerResources;
 pub use selinux::selinux_args;
 pub use tcp_sockets::{connections, listening, reaches};

@@ -1,8 +1,10 @@
 //! The links between nodes on this machine, which run through proxies.
 
-use crate::link::{LinkCondition, LinkCounts, ProxiedLink};
+use super::proxied_link::ProxiedLink;
+use super::proxy;
+use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::proxy::{self, Proxy};
+use crate::platform::Proxy;
 use cluster::Framing;
 use history::{Link as Between, NodeId, Rng};
 use std::collections::BTreeMap;

@@ -1,14 +1,19 @@
 //! Processes on this machine, with a proxy on every link between them.
 
-use super::{ChildProcess, Endpoint, Hosts, Placement, Platform, runtime};
-use crate::link::ProxiedLink;
+mod proxied_link;
+mod proxies;
+mod proxy;
+
 use crate::network::Network;
-use crate::proxy::proxies::Proxies;
-use crate::{process, proxy};
+use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
+use crate::platforms::runtime;
+use crate::process;
 use cluster::{Framing, HarnessError, Ports};
 use history::{NodeId, Rng};
 use linux::tether::Tether;
 use nix::unistd::Pid;
+use proxied_link::ProxiedLink;
+use proxies::Proxies;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::{Child, Command, ExitStatus};

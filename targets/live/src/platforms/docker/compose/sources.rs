@@ -1,6 +1,6 @@
 //! The files of a Compose project: those that the user names, and those that `docker compose up` would add.
 
-use crate::docker::engine::Engine;
+use crate::platforms::docker::engine::Engine;
 use std::env;
 use std::path::{Path, PathBuf};
 

@@ -16,6 +16,7 @@ pub(crate) mod keys;
 mod login;
 mod options;
 mod pattern;
+pub(crate) mod platform;
 mod probe;
 mod remote_host;
 mod route;

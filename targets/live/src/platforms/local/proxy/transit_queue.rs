@@ -4,7 +4,8 @@
 //! messages and those in transit. A stream that cannot be split into messages would be garbled by losses. There a cut
 //! holds the bytes back, and they arrive after the repair, as TCP would retransmit them after a partition.
 
-use crate::link::{LinkCondition, LinkCounts, ProxiedLink};
+use crate::link::{LinkCondition, LinkCounts};
+use crate::platforms::local::proxied_link::ProxiedLink;
 use bytes::Bytes;
 use cluster::Framing;
 use history::LinkFault;

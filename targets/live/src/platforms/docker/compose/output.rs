@@ -1,7 +1,7 @@
 //! The output of the containers of a project, which would be removed with them.
 
-use crate::docker::container_info::ContainerInfo;
-use crate::docker::engine::Engine;
+use crate::platforms::docker::container_info::ContainerInfo;
+use crate::platforms::docker::engine::Engine;
 use crate::run_id::{LABEL, RunId};
 use std::fs::{self, File};
 use std::io;

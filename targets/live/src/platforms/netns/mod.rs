@@ -3,9 +3,10 @@
 //! Nodes are connected by a bridge. The kernel cuts and impairs links packet by packet, for IPv4 and IPv6. The
 //! controller reaches the nodes by another path, which faults never affect.
 
-use super::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, runtime};
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
+use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform};
+use crate::platforms::runtime;
 use cluster::{Framing, HarnessError};
 use history::{Link, LinkFault, NodeId, Rng};
 use linux::net::internal::Silence;

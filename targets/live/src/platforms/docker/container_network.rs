@@ -7,7 +7,7 @@
 use super::container_info::Attachment;
 use super::container_process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
-use crate::network::{Network, TrafficUnit};
+use crate::network::{Network, TrafficUnit, local_addresses};
 use history::{Link, LinkFault, NodeId};
 use linux::net::internal::Silence;
 use linux::net::{InputFilter, Namespace, NetError, Traffic};
@@ -129,7 +129,8 @@ impl ContainerNetwork {
             return self.unblock_replies(node).map_err(io::Error::other);
         }
         let mut filter = InputFilter::open(&network, TABLE).map_err(io::Error::other)?;
-        let (probe, current) = network.inside(|| Ok::<_, io::Error>((Probe::open()?, addresses()?)))??;
+        let (probe, current) =
+            network.inside(|| Ok::<_, io::Error>((Probe::open()?, local_addresses()?)))??;
 
         let mut state = self.state();
         self.add_addresses(&mut state, node, current).map_err(io::Error::other)?;
@@ -293,20 +294,6 @@ fn own_network(process: &ContainerProcess) -> io::Result<PathBuf> {
         return Err(io::Error::other(why));
     }
     Ok(own)
-}
-
-/// Returns the non-loopback addresses in the calling thread's network namespace.
-///
-/// # Errors
-/// If the kernel does not list them.
-pub fn addresses() -> io::Result<BTreeSet<IpAddr>> {
-    let address = |interface: nix::ifaddrs::InterfaceAddress| {
-        let address = interface.address?;
-        let ipv4 = address.as_sockaddr_in().map(|address| IpAddr::from(address.ip()));
-        ipv4.or_else(|| address.as_sockaddr_in6().map(|address| IpAddr::from(address.ip())))
-    };
-    let all = nix::ifaddrs::getifaddrs()?.filter_map(address);
-    Ok(all.filter(|address| !address.is_loopback()).collect())
 }
 
 impl Probe {

@@ -1,8 +1,9 @@
 //! Runs the services of a Compose file as a project of the run. From then on they are treated like existing containers.
 
-use super::external::ExternalContainers;
-use super::{Hosts, Platform, runtime};
-use crate::docker::{Engine, Project, ServiceNode};
+use crate::platform::{Hosts, Platform};
+use crate::platforms::docker::external::ExternalContainers;
+use crate::platforms::docker::{Engine, Project, ServiceNode};
+use crate::platforms::runtime;
 use cluster::{Framing, HarnessError};
 use history::{FaultKind, NodeId, Rng};
 use std::path::PathBuf;

@@ -4,7 +4,7 @@
 //! `@cert-authority` marks a key that signs host certificates; it is never a host's own key.
 
 use super::{base64, name_hash};
-use crate::ssh::pattern;
+use crate::platforms::ssh::pattern;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};

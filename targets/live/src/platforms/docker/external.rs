@@ -5,14 +5,14 @@
 //! written to an undo log, so that it can be reverted even if this process is killed.
 
 use super::container_control::ContainerControl;
-use super::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
 use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
-use crate::docker::{
+use crate::network::{Network, local_addresses};
+use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
+use crate::platforms::docker::{
     self, AttachedCommand, Attachment, Container, ContainerChanges, ContainerInfo, ContainerNetwork,
     ContainerProcess, Engine, Project, UndoLog,
 };
-use crate::network::Network;
 use agent::protocol::{Answer, Request};
 use cluster::{Addresses, HarnessError, NodeCommand, NodeConfig, Ports};
 use history::{NodeId, Rng};
@@ -43,7 +43,7 @@ pub const NO_CLOCK_FAULTS: &str = "the clocks of systems in existing containers 
                                    change them, leave out --containers or --compose";
 
 /// The advice if a node in an existing container (`--containers`) does not start. The end of the node's log follows it.
-pub const CONTAINERS_RUN_NODES: &str =
+const CONTAINERS_RUN_NODES: &str =
     "each container of --containers must run `tribunal node` of the same version; ";
 
 /// How long the program in a container may take to listen, if the container has just started.
@@ -207,7 +207,7 @@ impl ExternalContainers {
         let published = infos.iter().map(ContainerInfo::published_ports);
         let published: BTreeMap<NodeId, Vec<SocketAddr>> =
             self.containers.keys().copied().zip(published).collect();
-        let host = docker::local_addresses().map_err(|why| why.to_string())?;
+        let host = local_addresses().map_err(|why| why.to_string())?;
         let mut found = Vec::new();
         for (node, info) in self.containers.keys().zip(infos) {
             let Some(process) = info.process(&self.engine)? else { continue };
@@ -467,6 +467,10 @@ impl Hosts for ExternalContainers {
 
     fn are_external(&self) -> bool {
         true
+    }
+
+    fn reference_node_advice(&self) -> &'static str {
+        CONTAINERS_RUN_NODES
     }
 
     /// Ends only the command that reads the container's output; the container keeps running.

@@ -3,9 +3,9 @@
 
 use super::file::ComposeFile;
 use super::output::ServiceContainer;
-use crate::docker::container_info::ContainerInfo;
-use crate::docker::engine::Engine;
-use crate::docker::{leftovers, resources, tcp_sockets};
+use crate::platforms::docker::container_info::ContainerInfo;
+use crate::platforms::docker::engine::Engine;
+use crate::platforms::docker::{leftovers, resources, tcp_sockets};
 use crate::run_id::{LABEL, RunId};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,11 +5,11 @@
 //! messages, each proxy carries one direction only, message by message. Otherwise it carries both directions of the
 //! connections that `a` opens, chunk by chunk.
 
-pub(crate) mod message_reader;
-pub(crate) mod proxies;
-pub(crate) mod transit_queue;
+mod message_reader;
+mod transit_queue;
 
-use crate::link::ProxiedLink;
+use super::proxied_link::ProxiedLink;
+use crate::platform::Proxy;
 use bytes::Bytes;
 use cluster::Framing;
 use message_reader::MessageReader;
@@ -22,7 +22,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::tcp::OwnedWriteHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{sleep_until, timeout};
 use transit_queue::TransitQueue;
 
@@ -30,21 +30,6 @@ use transit_queue::TransitQueue;
 pub type AddressReceiver = watch::Receiver<Option<SocketAddr>>;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A running proxy, which forwards connections to one node and applies the faults of the links. Dropping it closes its port
-/// and all its connections.
-#[derive(Debug)]
-pub struct Proxy {
-    /// The address on which the proxy listens.
-    pub address: SocketAddr,
-    task: AbortHandle,
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
 
 /// Opens a proxy that forwards connections to the node at `to`. `forth` has the faults of the traffic to that node, and
 /// `back` those of its answers. Must be called within the asynchronous runtime.

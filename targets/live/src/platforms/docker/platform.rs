@@ -9,13 +9,14 @@
 //! That ends their containers, and the network and the image remain for `tribunal clean`.
 
 use super::container_control::ContainerControl;
-use super::external::{ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
-use super::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, external, runtime};
+use super::external::{self, ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
 use crate::control::node_control::NodeControl;
-use crate::docker::{
+use crate::network::Network;
+use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform};
+use crate::platforms::docker::{
     self, Attachment, Container, ContainerNetwork, ContainerProcess, DockerResources, Engine,
 };
-use crate::network::Network;
+use crate::platforms::runtime;
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig};
 use history::{FaultKind, NodeId, Rng};
 use std::collections::BTreeMap;
@@ -166,9 +167,7 @@ impl Platform for DockerPlatform {
             FaultKind::Clock if !self.0.existing.is_empty() && self.0.system.is_some() => {
                 Err(NO_CLOCK_FAULTS.to_owned())
             }
-            FaultKind::Kill => {
-                super::external::check_addresses(&Engine::new(&self.0.command), &self.0.existing)
-            }
+            FaultKind::Kill => external::check_addresses(&Engine::new(&self.0.command), &self.0.existing),
             FaultKind::Partition | FaultKind::Packets => linux::net::check_input_filter(),
             _ => Ok(()),
         }

@@ -4,9 +4,9 @@
 //! container and are still running. A container's process is not a child of this one, so its PID can be reused at any
 //! time.
 
+use super::ContainerProcess;
 use crate::control::local_control::LocalControl;
 use crate::control::transport::Transport;
-use crate::docker::ContainerProcess;
 use agent::Group;
 use agent::internal::{DiskAnswer, DiskRequest};
 use agent::protocol::{Answer, Request};

@@ -2,7 +2,7 @@
 
 use super::json::{fields, fields_mut, items, remove, text};
 use super::{isolation, sources};
-use crate::docker::engine::Engine;
+use crate::platforms::docker::engine::Engine;
 use crate::run_id::LABEL;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};

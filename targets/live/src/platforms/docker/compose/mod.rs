@@ -4,6 +4,7 @@ pub(crate) mod file;
 mod isolation;
 mod json;
 mod output;
+pub(crate) mod platform;
 pub(crate) mod project;
 pub(crate) mod running;
 pub(crate) mod sources;

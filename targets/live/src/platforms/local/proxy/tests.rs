@@ -6,6 +6,7 @@ use crate::link::LinkCounts;
 use history::{LinkFault, Rng};
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
 
 /// A server that forwards every byte it reads to the test.
 struct Server {

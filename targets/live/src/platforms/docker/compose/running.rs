@@ -1,7 +1,7 @@
 //! Containers that Docker Compose has started from a file. Compose marks them with labels.
 
-use crate::docker::container_info::ContainerInfo;
-use crate::docker::engine::Engine;
+use crate::platforms::docker::container_info::ContainerInfo;
+use crate::platforms::docker::engine::Engine;
 use history::typed::shell_word;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,0 +1,57 @@
+//! The state of the faults in a running cluster.
+
+use super::client_links::ClientLinks;
+use super::clocks::ClockFaults;
+use super::data_corruption::DataCorruption;
+use super::disks::LossyDisks;
+use super::own::OwnFaults;
+use super::resource_limits::ResourceLimits;
+use crate::cluster_state::ClusterState;
+use cluster::HarnessError;
+use history::Rng;
+use std::sync::{Arc, Mutex};
+
+/// A cluster with the faults that are in force in it: what a repair must undo, and what a restarted node gets again.
+pub struct Injector {
+    /// The nodes and hosts that the faults affect.
+    pub cluster: Arc<ClusterState>,
+    /// Changes the nodes' clocks, and records these faults.
+    pub clock_faults: Arc<ClockFaults>,
+    /// The nodes' lossy disks, which lose unsynced data on a power cut, if the cluster was started with them.
+    pub lossy_disks: LossyDisks,
+    /// Corrupts and restores the nodes' data files.
+    pub data_corruption: DataCorruption,
+    /// Limits the nodes' resources.
+    pub resource_limits: ResourceLimits,
+    /// The links of clients that are cut.
+    pub client_links: Mutex<ClientLinks>,
+    /// The faults of the user that are not repaired yet.
+    pub own_faults: Mutex<OwnFaults>,
+    /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot undo it before.
+    pub pausing: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Injector {
+    /// Creates the state of a cluster without faults. Their random seeds come from `rng`.
+    pub fn new(cluster: Arc<ClusterState>, rng: &Rng) -> Injector {
+        let control = Arc::clone(&cluster.control);
+        Injector {
+            cluster,
+            clock_faults: Arc::new(ClockFaults::new(Arc::clone(&control))),
+            lossy_disks: LossyDisks::new(Arc::clone(&control), rng.split("disks")),
+            data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
+            resource_limits: ResourceLimits::new(control),
+            client_links: Mutex::default(),
+            own_faults: Mutex::default(),
+            pausing: Arc::default(),
+        }
+    }
+
+    /// Gives every node a lossy disk, which loses unsynced data on a power cut.
+    ///
+    /// # Errors
+    /// If one cannot be mounted. Those that were are unmounted when the state is dropped.
+    pub fn mount_disks(&self) -> Result<(), HarnessError> {
+        self.cluster.nodes.values().try_for_each(|node| self.lossy_disks.mount(node.id(), node.data_dir()))
+    }
+}
