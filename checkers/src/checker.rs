@@ -1,6 +1,8 @@
 //! The traits for checkers, and functions that run several of them.
 
-use crate::{Budget, Report, Verdict, deprecated};
+pub(crate) mod old_methods;
+
+use crate::{Budget, Report, Verdict};
 use history::{AwaitedEvent, Event, History, Malformed, NodeId, TimedEvent};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -56,8 +58,8 @@ pub trait Checker: Send + Sync {
     #[doc(hidden)]
     #[deprecated(note = "renamed to online")]
     #[expect(deprecated, reason = "it has the type of version 0.1")]
-    fn open(&self) -> Option<Box<dyn crate::Case + '_>> {
-        self.online().map(deprecated::case)
+    fn open(&self) -> Option<Box<dyn old_methods::Case + '_>> {
+        self.online().map(old_methods::case)
     }
 }
 
@@ -87,7 +89,7 @@ pub trait OnlineChecker {
 /// history is collected and checked at the end. The check does not get the [`IdInfo`](history::IdInfo) of a file: read the
 /// files of other tools with a [`CheckerSet`](crate::CheckerSet).
 pub fn online<'c>(checker: &'c dyn Checker) -> Box<dyn OnlineChecker + 'c> {
-    deprecated::start(checker)
+    old_methods::start(checker)
         .unwrap_or_else(|| Box::new(BufferedChecker { checker, history: History::new(), malformed: None }))
 }
 
@@ -107,7 +109,7 @@ impl OnlineChecker for BufferedChecker<'_> {
     }
 
     fn violation(&mut self, budget: &Budget) -> Option<String> {
-        let supported = deprecated::supports_online(self.checker) && self.malformed.is_none();
+        let supported = old_methods::supports_online(self.checker) && self.malformed.is_none();
         supported.then(|| violation(self.checker, self.checker.check(&self.history, budget)))?
     }
 
@@ -122,10 +124,10 @@ impl OnlineChecker for BufferedChecker<'_> {
 /// Returns one line with the names of the checker and of the first anomaly in its report that remains a violation
 /// whatever events follow. Returns `None` if there is no such anomaly.
 pub(crate) fn violation(checker: &dyn Checker, report: Report) -> Option<String> {
-    if !deprecated::supports_online(checker) || report.verdict != Verdict::Invalid {
+    if !old_methods::supports_online(checker) || report.verdict != Verdict::Invalid {
         return None;
     }
-    let anomaly = report.anomalies.iter().find(|anomaly| deprecated::is_final(checker, &anomaly.name))?;
+    let anomaly = report.anomalies.iter().find(|anomaly| old_methods::is_final(checker, &anomaly.name))?;
     let key = anomaly.key.map(|key| format!(" on {key}")).unwrap_or_default();
     Some(format!("{}: {}{key}", checker.name(), anomaly.name))
 }

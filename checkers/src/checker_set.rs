@@ -1,7 +1,8 @@
 //! Runs several checkers on one history that is read event by event.
 
 use crate::checker::catch_panic;
-use crate::{Budget, Checker, OnlineChecker, Report, deprecated};
+use crate::checker::old_methods;
+use crate::{Budget, Checker, OnlineChecker, Report};
 use history::{Call, Event, History, IdInfo, MopResult, Outcome, Reply, TimedEvent};
 
 /// Several checkers that read one history together, event by event, such as while a file is read. Those that need the
@@ -37,7 +38,7 @@ impl<'c> CheckerSet<'c> {
     /// needed, may take two thirds of it.
     pub fn new(checkers: &[&'c dyn Checker], bytes: usize) -> CheckerSet<'c> {
         let member = |checker: &&'c dyn Checker| {
-            let online = deprecated::start(*checker);
+            let online = old_methods::start(*checker);
             let ignores_operations = online.as_ref().is_some_and(|online| online.ignores_operations());
             Member { checker: *checker, online, ignores_operations, failed: None }
         };

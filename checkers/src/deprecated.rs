@@ -2,9 +2,10 @@
 
 #![allow(deprecated, missing_docs, non_upper_case_globals, non_snake_case)]
 
+use crate::checker::old_methods::case;
 use crate::{
-    Budget, Checker, CheckerSet, CounterBounds, CycleStep, FastPath, FinalSet, Interpretation, OnlineChecker,
-    Report, TotalQueue, UnexpectedExits, Violation,
+    Budget, Checker, CheckerSet, CounterBounds, CycleStep, FastPath, FinalSet, Interpretation, Report,
+    TotalQueue, UnexpectedExits, Violation,
 };
 use history::{Event, History, TimedEvent, Value};
 
@@ -28,6 +29,8 @@ pub type Deaths = UnexpectedExits;
 pub const Deaths: UnexpectedExits = UnexpectedExits;
 #[deprecated(note = "renamed to CycleStep")]
 pub type Link = CycleStep;
+
+pub use crate::checker::old_methods::Case;
 
 // Enums are exported again instead of being aliased, so that `use Quick::Unsure` works.
 pub use crate::{FastPath as Quick, Interpretation as Meaning};
@@ -71,72 +74,6 @@ impl FastPath {
 
     #[deprecated(note = "renamed to FastPath::Undecided")]
     pub const Unsure: FastPath = FastPath::Undecided;
-}
-
-#[deprecated(note = "renamed to OnlineChecker")]
-pub trait Case {
-    /// The old name of [`OnlineChecker::observe`].
-    fn hear(&mut self, index: usize, entry: &TimedEvent);
-
-    /// The old name of [`OnlineChecker::violation`].
-    fn objection(&mut self, _: &Budget) -> Option<String> {
-        None
-    }
-
-    /// The old name of [`OnlineChecker::finish`].
-    fn close(self: Box<Self>, budget: &Budget) -> Report;
-}
-
-/// Returns an online check under its old interface.
-pub(crate) fn case<'c>(online: Box<dyn OnlineChecker + 'c>) -> Box<dyn Case + 'c> {
-    Box::new(Online(online))
-}
-
-/// Starts an online check, also with a checker that implements only the old method.
-pub(crate) fn start<'c>(checker: &'c dyn Checker) -> Option<Box<dyn OnlineChecker + 'c>> {
-    checker.online().or_else(|| Some(Box::new(OldCase(checker.open()?))))
-}
-
-/// Returns [`Checker::supports_online`], also of a checker that implements only the old method.
-pub(crate) fn supports_online(checker: &dyn Checker) -> bool {
-    checker.supports_online() || checker.stands()
-}
-
-/// Returns [`Checker::is_final`], also of a checker that implements only the old method.
-pub(crate) fn is_final(checker: &dyn Checker, anomaly: &str) -> bool {
-    checker.is_final(anomaly) && checker.stands_by(anomaly)
-}
-
-struct OldCase<'c>(Box<dyn Case + 'c>);
-
-impl OnlineChecker for OldCase<'_> {
-    fn observe(&mut self, index: usize, entry: &TimedEvent) {
-        self.0.hear(index, entry);
-    }
-
-    fn violation(&mut self, budget: &Budget) -> Option<String> {
-        self.0.objection(budget)
-    }
-
-    fn finish(self: Box<Self>, budget: &Budget) -> Report {
-        self.0.close(budget)
-    }
-}
-
-struct Online<'c>(Box<dyn OnlineChecker + 'c>);
-
-impl Case for Online<'_> {
-    fn hear(&mut self, index: usize, entry: &TimedEvent) {
-        self.0.observe(index, entry);
-    }
-
-    fn objection(&mut self, budget: &Budget) -> Option<String> {
-        self.0.violation(budget)
-    }
-
-    fn close(self: Box<Self>, budget: &Budget) -> Report {
-        self.0.finish(budget)
-    }
 }
 
 #[deprecated(note = "renamed to online")]
