@@ -14,8 +14,14 @@ use std::time::Duration;
 /// An engine command that takes longer than this has failed.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Marks the error of a missing engine command.
-const NOT_INSTALLED: &str = "not installed";
+/// Why a command of the engine has failed.
+#[derive(Debug)]
+enum Failure {
+    /// The engine's command does not exist.
+    NotInstalled,
+    /// Any other reason, mostly in the words of the engine or the operating system.
+    Other(String),
+}
 
 /// A container engine: `docker`, or another command that takes the same arguments.
 #[derive(Debug, Clone)]
@@ -47,8 +53,11 @@ impl Engine {
     /// # Errors
     /// If one of this is not so: why, and what to do about it.
     pub fn check_support(&self) -> Result<(), String> {
-        let version = self.run(&["version", "--format", "{{.Server.Version}}"]);
-        version.map_err(|why| format!("{why}; {}", self.advice(&why)))?;
+        let args = ["version", "--format", "{{.Server.Version}}"];
+        let version = self.try_execute(&args, io::empty(), None);
+        version
+            .map_err(|failure| format!("{}; {}", self.describe(&args, &failure), self.advice(&failure)))?;
+
         if !nix::unistd::geteuid().is_root() {
             let why = "fault injection in the networks of containers needs root; run this as root (sudo)";
             return Err(why.to_owned());
@@ -57,18 +66,31 @@ impl Engine {
     }
 
     /// Returns what to do about an engine that cannot be used.
-    fn advice(&self, why: &str) -> String {
-        let (command, why) = (&self.command, why.to_ascii_lowercase());
+    fn advice(&self, failure: &Failure) -> String {
+        let command = &self.command;
         let host =
             std::env::var("DOCKER_HOST").map(|host| format!(" (DOCKER_HOST is {host})")).unwrap_or_default();
-        if why.contains(NOT_INSTALLED) {
-            "install Docker or Podman, or name the engine's command: --docker-command podman".to_owned()
-        } else if why.contains("permission denied") {
-            format!(
+
+        match failure {
+            Failure::NotInstalled => {
+                "install Docker or Podman, or name the engine's command: --docker-command podman".to_owned()
+            }
+            // The exit status of an engine does not show this.
+            Failure::Other(why) if why.to_ascii_lowercase().contains("permission denied") => format!(
                 "this user has no access to {command}{host}; run this as root (sudo), which fault injection needs anyway"
-            )
-        } else {
-            format!("start the engine{host}, for example by `systemctl start docker`")
+            ),
+            _ => format!("start the engine{host}, for example by `systemctl start docker`"),
+        }
+    }
+
+    /// Returns the message for a failure of the command with these arguments. It names the subcommand without its options.
+    fn describe(&self, args: &[&str], failure: &Failure) -> String {
+        let words = args.iter().take_while(|word| !word.starts_with('-')).take(2);
+        let doing = words.fold(self.command.clone(), |doing, word| format!("{doing} {word}"));
+
+        match failure {
+            Failure::NotInstalled => format!("{doing}: {} is not installed", self.command),
+            Failure::Other(why) => format!("{doing}: {why}"),
         }
     }
 
@@ -123,21 +145,28 @@ impl Engine {
     fn execute(
         &self,
         args: &[&str],
-        mut input: impl Read + Send + 'static,
+        input: impl Read + Send + 'static,
         long: Option<Duration>,
     ) -> Result<(String, String), String> {
-        // The subcommand without its options, for error messages.
-        let words = args.iter().take_while(|word| !word.starts_with('-')).take(2);
-        let doing = words.fold(self.command.clone(), |doing, word| format!("{doing} {word}"));
+        self.try_execute(args, input, long).map_err(|failure| self.describe(args, &failure))
+    }
+
+    fn try_execute(
+        &self,
+        args: &[&str],
+        mut input: impl Read + Send + 'static,
+        long: Option<Duration>,
+    ) -> Result<(String, String), Failure> {
         let mut command = Command::new(&self.command);
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         if long.is_some() {
             command.process_group(0);
         }
         let mut child = command.spawn().map_err(|why| match why.kind() {
-            io::ErrorKind::NotFound => format!("{doing}: {} is {NOT_INSTALLED}", self.command),
-            _ => format!("{doing}: {why}"),
+            io::ErrorKind::NotFound => Failure::NotInstalled,
+            _ => Failure::Other(why.to_string()),
         })?;
+
         let (_tether, limit) = (long.map(|_| Tether::hold(child.id())), long.unwrap_or(TIMEOUT));
         let (pid, (sender, receiver)) = (Pid::from_raw(child.id().cast_signed()), channel());
         thread::spawn(move || {
@@ -145,16 +174,17 @@ impl Engine {
             let _unread = child.stdin.take().map(|mut stdin| io::copy(&mut input, &mut stdin));
             let _not_waiting = sender.send(child.wait_with_output());
         });
+
         match receiver.recv_timeout(limit) {
-            Ok(Ok(output)) => output_of(&output).map_err(|why| format!("{doing}: {why}")),
-            Ok(Err(why)) => Err(format!("{doing}: {why}")),
+            Ok(Ok(output)) => output_of(&output).map_err(Failure::Other),
+            Ok(Err(why)) => Err(Failure::Other(why.to_string())),
             Err(RecvTimeoutError::Timeout) => {
                 // The thread above has not reaped it yet, so its PID was not reused.
                 let _gone = kill(pid, Signal::SIGKILL);
-                Err(format!("{doing}: did not finish within {} s", limit.as_secs()))
+                Err(Failure::Other(format!("did not finish within {} s", limit.as_secs())))
             }
             Err(RecvTimeoutError::Disconnected) => {
-                Err(format!("{doing}: a thread of Tribunal has failed; please report this bug"))
+                Err(Failure::Other("a thread of Tribunal has failed; please report this bug".to_owned()))
             }
         }
     }
@@ -233,6 +263,8 @@ mod tests {
         let forbidden = "permission denied while trying to connect to the Docker daemon socket at unix:///var/run/docker.sock";
         let why = failing_with(place.path(), forbidden).check_support().unwrap_err();
         assert!(why.contains("has no access to") && !why.contains("start the engine"), "{why}");
+        let why = failing_with(place.path(), "a plugin is not installed").check_support().unwrap_err();
+        assert!(!why.contains("install Docker"), "{why}");
         let stopped = "Cannot connect to the Docker daemon at unix:///var/run/docker.sock. Is the docker daemon running?";
         let why = failing_with(place.path(), stopped).check_support().unwrap_err();
         assert!(why.contains("start the engine") && !why.contains("has no access"), "{why}");
