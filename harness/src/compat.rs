@@ -100,7 +100,7 @@ pub mod target {
                 lossy_disks: self.lossy_disks,
                 thread_delays: self.thread_delays,
                 engine: Some(engine),
-                ..deployment::Deployment::new(target, system, nodes, spares, home)
+                ..deployment::Deployment::new(target, (&system).into(), nodes, spares, home)
             };
             deployment.prepare()
         }
@@ -112,6 +112,6 @@ pub mod target {
         system: &SystemSpec,
         on: Target,
     ) -> Result<DockerOptions, HarnessError> {
-        args.options().for_system(system, on == Target::Docker)
+        args.options().for_system(&system.into(), on == Target::Docker)
     }
 }

@@ -129,7 +129,7 @@ fn examine(target: Target, args: &DoctorArgs, page: &mut String) -> bool {
     let on = target.with_options(&engine, &args.ssh, args.kernel.as_deref());
     let deployment = Deployment {
         lossy_disks: linux::disk::check_support_at(&store()).is_ok(),
-        ..Deployment::new(on, systems::find("raft").expect("there is Raft"), 5, SPARES, store())
+        ..Deployment::new(on, systems::internal::find("raft").expect("there is Raft"), 5, SPARES, store())
     };
     let name = target.name();
     match deployment.prepare() {

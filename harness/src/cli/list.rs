@@ -36,9 +36,11 @@ pub fn list(args: &ListArgs) -> Exit {
 
 fn rows(topic: Topic) -> Vec<(String, String)> {
     match topic {
-        Topic::Systems => {
-            PROTOCOLS.iter().map(protocol).chain(systems::shipped_definitions().map(defined)).collect()
-        }
+        Topic::Systems => PROTOCOLS
+            .iter()
+            .map(protocol)
+            .chain(systems::internal::shipped_definitions().map(defined))
+            .collect(),
         Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
         Topic::Nemeses => {
             let moment =
@@ -99,7 +101,7 @@ fn protocol(entry: &protocols::catalog::ProtocolInfo) -> (String, String) {
     (entry.name.to_owned(), format!("{}; documented guarantee: {claims}, {faults}", entry.about))
 }
 
-fn defined(system: systems::Definition) -> (String, String) {
+fn defined(system: systems::internal::Description) -> (String, String) {
     let guarantees =
         system.guarantees.workloads.iter().map(|(workload, level)| format!("{workload}: {level}"));
     let guarantees: Vec<String> = guarantees.collect();

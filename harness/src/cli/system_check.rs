@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 use systems::drivers::RunFacts;
-use systems::{Definition, SystemSpec};
+use systems::internal::{Description, SystemSpec};
 use workloads::own::OwnWorkload;
 use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
@@ -126,7 +126,7 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
 /// Tries each workload. The checks are tried with the operations of the first workload of the definition.
 fn try_workloads(
     cluster: &mut dyn Cluster,
-    definition: &Definition,
+    definition: &Description,
     guarantees: &[Guarantee],
     run: &RunDirectory,
 ) -> Result<(), HarnessError> {

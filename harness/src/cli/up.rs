@@ -14,7 +14,8 @@ use serde_json::json;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use systems::{NodeVariables, SystemSpec};
+use systems::NodeVariables;
+use systems::internal::SystemSpec;
 
 /// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
 /// has failed, and never `Exit::Valid` if it was cut off.

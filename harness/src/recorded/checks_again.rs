@@ -9,7 +9,7 @@ use crate::store::{masking, seal};
 use checkers::{Budget, Report};
 use history::History;
 use std::sync::atomic::AtomicBool;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// Returns the reports of the checks of a run. They are those of the definition as it is today, if the run was recorded in its
 /// directory or is `trusted`; otherwise the stored ones, and `warn` gets the reason.

@@ -7,7 +7,7 @@ use cluster::HarnessError;
 use std::env;
 use std::fmt::Write as _;
 use std::path::Path;
-use systems::{Definition, SystemSpec};
+use systems::internal::{Description, SystemSpec};
 
 /// Decides for the user whether tests that came from elsewhere may run.
 pub trait Consent {
@@ -60,7 +60,7 @@ fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
 /// Returns whether a setting or a client option of a built-in system cannot choose a command or a file.
 fn is_inert(Setting(text): &Setting, system: &str) -> bool {
     // The definition of a stranger needs consent in any case, and is not read before.
-    let Some(Ok(system)) = (!is_path(system)).then(|| systems::find(system)) else { return false };
+    let Some(Ok(system)) = (!is_path(system)).then(|| systems::internal::find(system)) else { return false };
     // Protocols have only numbers as settings, and refuse all else.
     let SystemSpec::Defined(definition) = system else { return true };
     let Some((name, value)) = text.split_once('=') else { return false };
@@ -96,7 +96,7 @@ fn describe(args: &TestSpec) -> String {
     let mut text = format!("    tribunal {command}\n");
     // Another file of this machine must not be printed, and could not be run.
     let file = Some(Path::new(&args.system)).filter(|file| is_path(&args.system) && file.is_file());
-    if let Some(definition) = file.and_then(|file| Definition::read(file).ok()) {
+    if let Some(definition) = file.and_then(|file| Description::read(file).ok()) {
         let scripts = portable::scripts_of_copy(Path::new(&args.system), &definition.source);
         for (name, source) in [(&args.system, &definition.source)].into_iter().chain(&scripts) {
             let _ = writeln!(text, "  {name} is:");

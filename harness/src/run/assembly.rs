@@ -26,8 +26,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
-use systems::SystemSpec;
 use systems::drivers::RunFacts;
+use systems::internal::SystemSpec;
 use workloads::own::{self, NONE};
 use workloads::{Settings, Workload};
 

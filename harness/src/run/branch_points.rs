@@ -7,7 +7,7 @@ use crate::store::run_directory::RunDirectory;
 use cluster::{Abilities, HarnessError};
 use history::{Rng, Time};
 use nemesis::{Intent, Plan};
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// The moments at which a test continues with another seed.
 #[derive(Debug)]

@@ -19,7 +19,8 @@ use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
-use systems::{SystemSpec, Variables};
+use systems::Variables;
+use systems::internal::SystemSpec;
 
 /// The variable with the run directory, for the command of `tribunal up`.
 pub const RUN_VARIABLE: &str = "TRIBUNAL_RUN";

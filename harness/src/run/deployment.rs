@@ -18,7 +18,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::drivers::RunFacts;
-use systems::{DefinedSystem, ReferenceSystem, SystemSpec};
+use systems::internal::SystemSpec;
+use systems::{DefinedSystem, ReferenceSystem};
 
 /// Creates the simulation of one protocol.
 pub type Simulator = fn(&Deployment, SimOptions) -> Box<dyn Cluster>;
@@ -195,7 +196,7 @@ impl Deployment {
         let is_external = !self.target.containers().is_empty() || self.system.application().compose.is_some();
         let inner: Arc<dyn System> = match &self.system {
             SystemSpec::Defined(definition) => Arc::new(
-                DefinedSystem::for_run(Arc::clone(definition), program, &self.run)?
+                DefinedSystem::described(Arc::clone(definition), program, &self.run)?
                     .external(is_external)
                     .expecting_clock_faults(self.clock_faults),
             ),
@@ -262,7 +263,7 @@ mod tests {
     #[test]
     fn a_missing_run_directory_is_named() {
         program::use_own();
-        let raft = systems::find("raft").unwrap();
+        let raft = systems::internal::find("raft").unwrap();
         let deployment = Deployment::new(Target::Local, raft, 3, 0, PathBuf::from("/nonexistent/run"));
         let error = deployment.prepare().err().unwrap().to_string();
         assert!(error.starts_with("cannot find the directory /nonexistent/run: No such file"), "{error}");

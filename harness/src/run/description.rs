@@ -7,7 +7,7 @@ use crate::store::run_directory::{ApplicationFacts, Host, TestFile};
 use crate::store::seal;
 use std::path::Path;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 impl PreparedTest {
     /// Returns the configuration of the run, as in `test.json`.

@@ -48,7 +48,8 @@ impl PreparedTest {
         // It gets the copies in the run directory, so that a repeated run gets the same.
         self.run_directory.write_json(PLAN_FILE, &self.deployed.faults.plan)?;
         self.copy_inputs()?;
-        if let Some(remark) = vm::remark_on_directory(&self.assembly.system) {
+        let system = self.assembly.system.clone().into();
+        if let Some(remark) = vm::remark_on_directory(&system) {
             reporter.output(&format!("tribunal: {remark}"));
         }
         let spec = self.assembly.reproducible(&self.deployed.faults);
@@ -68,7 +69,7 @@ impl PreparedTest {
         let mut options = engine.for_engine();
         options.program = options.program.or(program::of_library()?);
         let machine = MachineSpec {
-            system: &self.assembly.system,
+            system: &system,
             name: &spec.system,
             program: &program::find()?,
             kernel: kernel.as_deref(),

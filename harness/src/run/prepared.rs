@@ -27,7 +27,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 use vm::VirtualMachine;
 
 /// A run whose history is not yet checked.

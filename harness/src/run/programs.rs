@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use systems::{Definition, Variables};
+use systems::Variables;
+use systems::internal::Description;
 use workloads::{Context, GeneratorStep, Settings};
 
 /// The number of operations of the run that learns the kinds of messages, and the time between them.
@@ -23,12 +24,12 @@ const TRIAL_PAUSE: Duration = Duration::from_millis(250);
 /// If the program is missing, or a setting is invalid.
 pub fn cluster(
     assembly: &Assembly,
-    definition: &Definition,
+    definition: &Description,
     home: &Path,
 ) -> Result<Box<dyn Cluster>, HarnessError> {
     let (spec, process) = (&assembly.test.spec, &definition.processes[0]);
     let failed = |why: String| HarnessError::new(format!("run {}", definition.name), why);
-    let variables = Variables::imaginary(definition).swap_remove(0);
+    let variables = definition.imaginary_variables().swap_remove(0);
     let mut command = variables.render_all(&process.start).map_err(failed)?;
     let directory = definition.client.options.get("directory").and_then(|it| it.as_str()).map(PathBuf::from);
     let homes: Vec<PathBuf> = definition.home.clone().into_iter().chain(directory).collect();

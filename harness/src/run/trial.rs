@@ -12,7 +12,7 @@ use protocols::{Bug, Compaction, Options, Protocol};
 use sim::Simulation;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 use workloads::Settings;
 
 /// The configuration of a test on a simulated cluster.

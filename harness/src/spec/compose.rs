@@ -6,7 +6,7 @@ use live::{ComposeFile, ComposeService};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use systems::{Definition, SystemSpec};
+use systems::internal::{Description, SystemSpec};
 
 /// Returns whether the name of a system is that of a Compose file, or a list of them with colons.
 fn is_file(system: &str) -> bool {
@@ -19,21 +19,21 @@ fn is_file(system: &str) -> bool {
 pub fn is_project(system: &str) -> bool {
     is_file(system)
         || systems::names_file(system)
-            && systems::find(system).is_ok_and(|it| it.application().compose.is_some())
+            && systems::internal::find(system).is_ok_and(|it| it.application().compose.is_some())
 }
 
-/// Like [`systems::find`], but also accepts a Compose file, which the engine of the target reads.
+/// Like [`systems::internal::find`], but also accepts a Compose file, which the engine of the target reads.
 ///
 /// # Errors
 /// If there is no such system, or its file is invalid.
 pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
     if !is_file(system) {
-        return systems::find(system);
+        return systems::internal::find(system);
     }
     let engine = if let Target::Docker(engine) = on { engine.clone() } else { EngineOptions::default() };
     let outline = Outline::of(Path::new(system), &engine.command)?;
     let home = outline.files[0].parent().map(Path::to_owned);
-    let definition = Definition::parse(&outline.text(home.as_deref()), home);
+    let definition = Description::parse(&outline.text(home.as_deref()), home);
     Ok(SystemSpec::Defined(Arc::new(definition.map_err(|why| unreadable(Path::new(system), why))?)))
 }
 
@@ -43,9 +43,9 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 /// If the system has a Compose file that would change what is not its own.
 pub fn announce(system: &SystemSpec) -> Result<(), HarnessError> {
     let application = system.application();
-    let Some(first) = application.compose else { return Ok(()) };
+    let Some(first) = application.compose.clone() else { return Ok(()) };
     let (files, command) =
-        ([vec![first], application.compose_overrides].concat(), EngineOptions::default().command);
+        ([vec![first], application.compose_overrides.clone()].concat(), EngineOptions::default().command);
 
     // The runs may use another engine, and report it if they cannot read the files.
     let Ok(file) = ComposeFile::read_all(&command, &files) else { return Ok(()) };

@@ -7,7 +7,7 @@ use nemesis::{FaultSpec, Intent, NemesisSpec, OwnNames, Plan, PlanStep, PlanStyl
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// The default faults, as far as the system tolerates them and the target supports them.
 pub const DEFAULT_FAULTS: [FaultKind; 4] =
@@ -202,7 +202,7 @@ fn listed(spec: &NemesisSpec, style: &PlanStyle, system: &SystemSpec) -> String 
 }
 
 fn own_names(system: &SystemSpec) -> OwnNames {
-    let own = system.application().own;
+    let own = &system.application().own;
     OwnNames { faults: own.faults(), triggers: own.triggers() }
 }
 
@@ -438,10 +438,8 @@ fn check_style(style: &PlanStyle) -> Result<(), &'static str> {
 /// Returns whether one fault can stop a whole application, and its definition does not say which faults it tolerates.
 fn lacks_replicas(system: &SystemSpec, nodes: u16) -> bool {
     let SystemSpec::Defined(definition) = system else { return false };
-    let has_guarantees =
-        definition.source.parse::<toml::Table>().is_ok_and(|it| it.contains_key("guarantees"));
     let has_single_node = nodes == 1 || system.application().roles.iter().any(|(_, nodes)| nodes.len() == 1);
-    !definition.speaks_maelstrom() && !has_guarantees && has_single_node
+    !definition.speaks_maelstrom() && !definition.has_guarantees() && has_single_node
 }
 
 /// Refuses faults that select the leader of a system that reports none.
@@ -481,7 +479,7 @@ mod tests {
         faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
         PlannedFaults::new(
             &args,
-            &systems::find(system)?,
+            &systems::internal::find(system)?,
             5,
             &Abilities { faults, ..Abilities::default() },
             &Rng::new(seed),
@@ -539,7 +537,7 @@ mod tests {
     fn a_misspelt_fault_counts_as_a_membership_change() {
         for (list, expected) in [("members", true), ("member", true), ("kill:one,pause@started", false)] {
             let args = spec_of_words(&["raft", "--nemesis", list]);
-            assert_eq!(changes_members(&args, &systems::find("raft").unwrap()), expected, "{list}");
+            assert_eq!(changes_members(&args, &systems::internal::find("raft").unwrap()), expected, "{list}");
         }
     }
 

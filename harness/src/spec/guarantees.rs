@@ -4,8 +4,8 @@ use crate::spec::rules::Rules;
 use crate::spec::suggest;
 use cluster::HarnessError;
 use std::path::Path;
-use systems::Definition;
-use systems::drivers::{RunFacts, driver_of};
+use systems::drivers::RunFacts;
+use systems::internal::Description;
 use workloads::{SINGLE_LEVEL, WorkloadInfo};
 
 /// A workload, and the consistency level that a system documents for it.
@@ -15,7 +15,7 @@ pub type Guarantee = (&'static WorkloadInfo, &'static str);
 ///
 /// # Errors
 /// If one names no workload or no level of it, or a workload is there twice.
-pub fn of(definition: &Definition) -> Result<Vec<Guarantee>, String> {
+pub fn of(definition: &Description) -> Result<Vec<Guarantee>, String> {
     let mut guarantees: Vec<Guarantee> = Vec::new();
     for (name, level) in &definition.guarantees.workloads {
         let invalid = |why: String| format!("{name} = {level:?} in [guarantees]: {why}");
@@ -40,12 +40,13 @@ pub fn of(definition: &Definition) -> Result<Vec<Guarantee>, String> {
 ///
 /// # Errors
 /// If one of them is invalid.
-pub fn check(definition: &Definition) -> Result<Vec<Guarantee>, HarnessError> {
+pub fn check(definition: &Description) -> Result<Vec<Guarantee>, HarnessError> {
     let invalid = |why: String| HarnessError::new(format!("test {}", definition.name), why);
     let guarantees = of(definition).map_err(invalid)?;
     Rules::of(definition).map_err(invalid)?;
+
     // No client is started.
-    let served = driver_of(definition, Path::new(""), &RunFacts::default()).map_err(invalid)?.serves();
+    let served = definition.driver(Path::new(""), &RunFacts::default()).map_err(invalid)?.serves();
     for (workload, _) in &guarantees {
         if let Some(call) = workload.calls.iter().find(|call| !served.contains(call)) {
             let name = workload.name;
@@ -60,7 +61,7 @@ pub fn check(definition: &Definition) -> Result<Vec<Guarantee>, HarnessError> {
 mod tests {
     #[test]
     fn the_shipped_definitions_are_valid() {
-        for definition in systems::shipped_definitions() {
+        for definition in systems::internal::shipped_definitions() {
             super::check(&definition).map(drop).unwrap();
         }
     }

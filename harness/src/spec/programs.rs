@@ -7,11 +7,11 @@ use linux::virtual_time::Supervisor;
 use maelstrom::Options;
 use nemesis::{FaultSpec, NemesisSpec, PlanStyle};
 use std::time::Duration;
-use systems::{Definition, SystemSpec};
+use systems::internal::{Description, SystemSpec};
 use workloads::WorkloadInfo;
 
 /// Returns the definition of a system if it is such a program.
-pub fn definition(system: &SystemSpec) -> Option<&Definition> {
+pub fn definition(system: &SystemSpec) -> Option<&Description> {
     if let SystemSpec::Defined(definition) = system {
         definition.speaks_maelstrom().then_some(definition)
     } else {
@@ -21,7 +21,8 @@ pub fn definition(system: &SystemSpec) -> Option<&Definition> {
 
 /// Returns whether the system with this name is such a program.
 pub fn is_program(system: &str) -> bool {
-    systems::names_file(system) && systems::find(system).is_ok_and(|system| definition(&system).is_some())
+    systems::names_file(system)
+        && systems::internal::find(system).is_ok_and(|system| definition(&system).is_some())
 }
 
 /// Returns whether the system with this name can run in the simulator here: a protocol of the reference node, or such a program.
@@ -38,7 +39,7 @@ pub fn default_target() -> (Target, Option<String>) {
 ///
 /// # Errors
 /// If one is invalid.
-pub fn options(definition: &Definition) -> Result<Options, HarnessError> {
+pub fn options(definition: &Description) -> Result<Options, HarnessError> {
     Options::of(&definition.settings)
         .map_err(|why| HarnessError::new(format!("use the settings of {}", definition.name), why))
 }
@@ -55,7 +56,7 @@ pub fn workload(spec: &TestSpec) -> Result<&'static WorkloadInfo, String> {
 ///
 /// # Errors
 /// If it is one.
-pub fn check(spec: &TestSpec, definition: &Definition) -> Result<(), HarnessError> {
+pub fn check(spec: &TestSpec, definition: &Description) -> Result<(), HarnessError> {
     let refused = |what: &str, why: &str| Err(HarnessError::new(format!("use {what}"), why));
     let limits = options(definition)?.limits;
     let has_elements = workload(spec).is_ok_and(|it| it.calls.contains(&history::CallKind::Add));

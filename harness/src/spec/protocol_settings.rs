@@ -5,7 +5,7 @@ use cluster::HarnessError;
 use protocols::Timing;
 use sim::Conditions;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// The names of all settings. All but the first need the simulator.
 const NAMES: [&str; 3] = ["election_timeout", "stragglers", "late_duplicates"];

@@ -2,14 +2,15 @@
 
 use super::{TestSpec, suggest};
 use history::{NodeId, typed};
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
-use systems::{Definition, SystemSpec, Variables};
-use toml::Spanned;
+use systems::Variables;
+use systems::internal::{CheckSection, Description, SystemSpec};
 use workloads::own::{NONE, OwnWorkload};
+
+pub use systems::internal::When;
 
 /// The default of `within`.
 const WITHIN: Duration = Duration::from_secs(30);
@@ -58,136 +59,95 @@ pub enum Method {
     Assertions,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum When {
-    Always,
-    Eventually,
-    /// After the run, without the system.
-    History,
-}
+/// Returns how a section is checked, and the command of that method.
+fn method(section: &CheckSection, definition: &Description) -> Result<(Method, Vec<String>), String> {
+    let CheckSection { command, output, suite, model, operations, ignore, partition_by, log, .. } = section;
+    let uses_history = command.as_ref().is_some_and(|words| uses_history(words, definition));
+    let when = section.when.unwrap_or(if uses_history { When::History } else { When::Always });
 
-#[derive(Deserialize)]
-struct Sections {
-    #[serde(default)]
-    workloads: BTreeMap<String, OwnWorkload>,
-    #[serde(default)]
-    check: Vec<Section>,
-}
+    let of_model = Method::Model {
+        operations: operations.clone().unwrap_or_default(),
+        ignore: ignore.clone().unwrap_or_default(),
+        partition_by: partition_by.clone(),
+    };
+    let methods = [
+        command.clone().map(|words| (Method::Output(when, output.clone().unwrap_or_default()), words)),
+        suite.clone().map(|words| (Method::Suite { is_typed: false }, words)),
+        model.clone().map(|words| (of_model, words)),
+        log.clone().map(|pattern| (Method::Log(pattern), Vec::new())),
+        section.assertions.then_some((Method::Assertions, Vec::new())),
+    ];
+    let Ok([(method, words)]) = <[_; 1]>::try_from(Vec::from_iter(methods.into_iter().flatten())) else {
+        return Err(
+            "it needs exactly one of `command`, `suite`, `model`, `log` and `assertions = true`".to_owned()
+        );
+    };
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Section {
-    name: Spanned<String>,
-    workload: Option<String>,
-    command: Option<Vec<String>>,
-    when: Option<When>,
-    output: Option<String>,
-    within: Option<toml::Value>,
-    timeout: Option<toml::Value>,
-    suite: Option<Vec<String>>,
-    model: Option<Vec<String>>,
-    operations: Option<Vec<String>>,
-    ignore: Option<Vec<String>>,
-    partition_by: Option<String>,
-    log: Option<String>,
-    #[serde(default)]
-    assertions: bool,
-}
+    let has_output_keys = section.when.is_some() || output.is_some();
+    let has_model_keys = operations.is_some() || ignore.is_some() || partition_by.is_some();
+    let is_repeated = command.is_some() && when != When::History;
+    let has_command = !matches!(method, Method::Log(_) | Method::Assertions);
+    let lacks_program = words.first().is_none_or(|program| program.trim().is_empty());
+    let mistakes = [
+        (has_output_keys && command.is_none(), "`when` and `output` need `command`"),
+        (has_model_keys && model.is_none(), "`operations`, `ignore` and `partition_by` need `model`"),
+        (
+            section.within.is_some() && !is_repeated,
+            "`within` needs `when` to be \"always\" or \"eventually\"",
+        ),
+        (section.timeout.is_some() && !has_command, "`timeout` needs a command"),
+        (has_command && lacks_program, "its command is empty"),
+        (
+            uses_history && when == When::Always,
+            "the history is incomplete during the run: use when = \"eventually\" or \"history\"",
+        ),
+    ];
 
-impl Section {
-    fn method(&self) -> Result<(Method, Vec<String>), String> {
-        let uses_history = self
-            .command
-            .iter()
-            .flatten()
-            .any(|word| ["{{history", "{{faults"].iter().any(|it| word.replace(' ', "").contains(it)));
-        let when = self.when.unwrap_or(if uses_history { When::History } else { When::Always });
-        let model = Method::Model {
-            operations: self.operations.clone().unwrap_or_default(),
-            ignore: self.ignore.clone().unwrap_or_default(),
-            partition_by: self.partition_by.clone(),
-        };
-        let methods = [
-            self.command
-                .clone()
-                .map(|words| (Method::Output(when, self.output.clone().unwrap_or_default()), words)),
-            self.suite.clone().map(|words| (Method::Suite { is_typed: false }, words)),
-            self.model.clone().map(|words| (model, words)),
-            self.log.clone().map(|pattern| (Method::Log(pattern), Vec::new())),
-            self.assertions.then_some((Method::Assertions, Vec::new())),
-        ];
-        let Ok([(method, command)]) = <[_; 1]>::try_from(methods.into_iter().flatten().collect::<Vec<_>>())
-        else {
-            return Err("it needs exactly one of `command`, `suite`, `model`, `log` and `assertions = true`"
-                .to_owned());
-        };
-        let has_command = !matches!(method, Method::Log(_) | Method::Assertions);
-        let mistakes = [
-            (
-                self.command.is_none() && (self.when.is_some() || self.output.is_some()),
-                "`when` and `output` need `command`",
-            ),
-            (
-                self.model.is_none()
-                    && (self.operations.is_some() || self.ignore.is_some() || self.partition_by.is_some()),
-                "`operations`, `ignore` and `partition_by` need `model`",
-            ),
-            (
-                self.within.is_some() && (self.command.is_none() || when == When::History),
-                "`within` needs `when` to be \"always\" or \"eventually\"",
-            ),
-            (self.timeout.is_some() && !has_command, "`timeout` needs a command"),
-            (
-                has_command && command.first().is_none_or(|program| program.trim().is_empty()),
-                "its command is empty",
-            ),
-            (
-                uses_history && when == When::Always,
-                "the history is incomplete during the run: use when = \"eventually\" or \"history\"",
-            ),
-        ];
-        mistakes
-            .into_iter()
-            .find(|(applies, _)| *applies)
-            .map_or(Ok((method, command)), |(_, why)| Err(why.to_owned()))
+    match mistakes.into_iter().find(|(applies, _)| *applies) {
+        Some((_, why)) => Err(why.to_owned()),
+        None => Ok((method, words)),
     }
+}
 
-    fn check(self, definition: &Definition) -> Result<Check, String> {
-        let line = definition.source[..self.name.span().start].matches('\n').count() + 1;
-        let place = format!("line {line} of the definition");
-        let duration = |key: &str, value: &Option<toml::Value>, usual| match value {
-            None => Ok(usual),
-            Some(value) => {
-                nemesis::duration(&value.as_str().map_or_else(|| value.to_string(), str::to_owned))
-                    .map_err(|why| format!("`{key}`: {why}"))
-            }
-        };
-        let check = self.method().and_then(|(method, command)| {
-            let is_short =
-                matches!(method, Method::Output(When::Always | When::Eventually, _) | Method::Model { .. });
-            let check = Check {
-                name: self.name.get_ref().trim().to_owned(),
-                place: place.clone(),
-                workload: self.workload.as_deref().map(typed::name),
-                timeout: duration("timeout", &self.timeout, if is_short { TIMEOUT } else { LONG_TIMEOUT })?,
-                within: duration("within", &self.within, WITHIN)?,
-                method,
-                command,
-            };
-            check.validate(definition).map(|()| check)
-        });
-        check.map_err(|why| format!("the check {:?} in line {line}: {why}", self.name.get_ref()))
-    }
+/// Returns whether a command depends on where the history and its faults are stored.
+fn uses_history(command: &[String], definition: &Description) -> bool {
+    let variables = placeholders(definition, 1);
+    let render = |history: &str| variables.render_check(command, Some(Path::new(history)));
+    render("a/history") != render("b/history")
+}
+
+/// Reads the duration of a key, which may be a text or a number of seconds.
+fn duration(key: &str, value: Option<&toml::Value>, usual: Duration) -> Result<Duration, String> {
+    let Some(value) = value else { return Ok(usual) };
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    nemesis::duration(&text).map_err(|why| format!("`{key}`: {why}"))
 }
 
 impl Check {
+    fn of(section: &CheckSection, definition: &Description) -> Result<Check, String> {
+        let (method, command) = method(section, definition)?;
+        let is_short =
+            matches!(method, Method::Output(When::Always | When::Eventually, _) | Method::Model { .. });
+        let usual_timeout = if is_short { TIMEOUT } else { LONG_TIMEOUT };
+
+        let check = Check {
+            name: section.name.get_ref().trim().to_owned(),
+            place: format!("line {} of the definition", definition.line_of(&section.name)),
+            workload: section.workload.as_deref().map(typed::name),
+            timeout: duration("timeout", section.timeout.as_ref(), usual_timeout)?,
+            within: duration("within", section.within.as_ref(), WITHIN)?,
+            method,
+            command,
+        };
+        check.validate(definition).map(|()| check)
+    }
+
     /// Returns whether it needs the running system.
     pub fn is_live(&self) -> bool {
         matches!(self.method, Method::Output(When::Always | When::Eventually, _) | Method::Suite { .. })
     }
 
-    fn validate(&self, definition: &Definition) -> Result<(), String> {
+    fn validate(&self, definition: &Description) -> Result<(), String> {
         if self.name.is_empty() || self.name.contains(char::is_control) || TAKEN.contains(&self.name.as_str())
         {
             return Err("name the rule in one line, such as \"no seat is sold twice\"".to_owned());
@@ -195,6 +155,7 @@ impl Check {
         if let Method::Log(pattern) = &self.method {
             checkers::LogPattern::new(pattern, Vec::new())?;
         }
+
         let history = matches!(self.method, Method::Output(..)).then_some(Path::new("history"));
         let with_data = |data: &str| {
             Variables { data: data.into(), ..placeholders(definition, 1) }
@@ -216,25 +177,25 @@ impl Check {
 
 /// Returns the variables of commands that run where clients run: those of the first node for clients.
 pub fn client_variables(
-    definition: &Definition,
+    definition: &Description,
     addresses: &[(NodeId, std::net::IpAddr)],
     dir: &Path,
 ) -> Option<Variables> {
     let application = definition.application();
-    let mut all = Variables::of_cluster(definition, addresses, dir).into_iter();
+    let mut all = definition.cluster_variables(addresses, dir).into_iter();
     all.find(|variables| application.serves_clients(NodeId(variables.node.id)))
 }
 
 /// Returns the variables of a cluster that does not run. `last` varies its addresses.
-pub fn placeholders(definition: &Definition, last: u8) -> Variables {
+pub fn placeholders(definition: &Description, last: u8) -> Variables {
     let address = |node| (node, Ipv4Addr::new(0, 0, 0, last).into());
     let addresses: Vec<_> = NodeId::all(definition.nodes).into_iter().map(address).collect();
     client_variables(definition, &addresses, Path::new("."))
-        .unwrap_or_else(|| Variables::imaginary(definition).swap_remove(0))
+        .unwrap_or_else(|| definition.imaginary_variables().swap_remove(0))
 }
 
 impl Rules {
-    /// Reads the rules of a system; a protocol has none.
+    /// Returns the rules of a system; a protocol has none.
     ///
     /// # Errors
     /// If they are invalid: where, and why.
@@ -247,11 +208,15 @@ impl Rules {
     }
 
     /// Like [`Rules::of_system`], for a definition.
-    pub fn of(definition: &Definition) -> Result<Rules, String> {
-        let Sections { workloads, check } =
-            toml::from_str(&definition.source).map_err(|error| error.to_string())?;
-        let checks = check.into_iter().map(|section| section.check(definition)).collect::<Result<_, _>>()?;
-        let rules = Rules { workloads, checks };
+    pub fn of(definition: &Description) -> Result<Rules, String> {
+        let check = |section: &CheckSection| {
+            let (name, line) = (section.name.get_ref(), definition.line_of(&section.name));
+            Check::of(section, definition).map_err(|why| format!("the check {name:?} in line {line}: {why}"))
+        };
+        let workloads = definition.workloads()?;
+        let rules =
+            Rules { workloads, checks: definition.checks.iter().map(check).collect::<Result<_, _>>()? };
+
         for (name, workload) in &rules.workloads {
             rules.validate_workload(name, workload).map_err(|why| format!("[workloads.{name}] {why}"))?;
         }
@@ -332,7 +297,7 @@ mod tests {
     fn rules(check: &str) -> Result<Rules, String> {
         let text = "name = 'shop'\n[[process]]\nname = 'a'\nstart = ['a']\nports = { client = 1 }\n[client]\ncommand = ['c']\n\
                     [workloads.seats.operations]\nbuy = {}\n[[check]]\nname = 'rule'\n";
-        Rules::of(&Definition::parse(&format!("{text}{check}"), None)?)
+        Rules::of(&Description::parse(&format!("{text}{check}"), None)?)
     }
 
     #[test]
@@ -340,6 +305,8 @@ mod tests {
         for (check, when) in [
             ("command = ['q', '{{ ip }}']", When::Always),
             ("command = ['q', '{{history}}']", When::History),
+            ("command = ['q', '{{ \"--file=\" ~ faults }}']", When::History),
+            ("command = ['q', '{% raw %}{{ history }}{% endraw %}']", When::Always),
             (
                 "command = ['q', '{{ ip }}', '{{ history }}']\nwhen = 'eventually'\nwithin = 5",
                 When::Eventually,

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::{LazyLock, Mutex, PoisonError};
 use std::{env, fs};
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// Replaces each byte of a secret. The length stays, so that files can be masked in place, also on a full disk.
 pub const MASK: u8 = b'*';

@@ -10,7 +10,7 @@ use cluster::{Abilities, HarnessError};
 use history::Rng;
 use protocols::Bug;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 use workloads::{SINGLE_LEVEL, Settings, Workload, WorkloadInfo, own};
 
 /// How much longer than `--time-limit` a workload has to generate operations: longer than all rounds that can extend the main phase.
@@ -224,7 +224,7 @@ pub fn nodes_of_roles(
     given: Option<u16>,
     containers: &[String],
 ) -> Result<Option<u16>, HarnessError> {
-    let roles = system.application().roles;
+    let roles = &system.application().roles;
     let Some((role, _)) = roles.iter().last() else { return Ok(None) };
     let count = roles.names().len() as u16;
     match given.filter(|given| *given != count) {

@@ -9,7 +9,7 @@ use super::{DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, setup};
 use history::Rng;
 use protocols::Timing;
 use std::time::Duration;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 use workloads::WorkloadInfo;
 
 /// The values to draw from. The usual ones occur more often, since most bugs need no others.
@@ -116,8 +116,8 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
     // Each has its own stream, so that a new one does not change the others.
     let stream = |name: &str| Rng::new(seed).split("swarm settings").split(name);
     let SystemSpec::Protocol(info) = system else {
-        let ranges = system.application().swarm.into_iter();
-        return ranges.map(|(name, range)| (name.clone(), range.draw(&mut stream(&name)))).collect();
+        let ranges = system.application().swarm.iter();
+        return ranges.map(|(name, range)| (name.clone(), range.draw(&mut stream(name)))).collect();
     };
     // The other protocols rely on a network that delivers in time.
     if args.faults.is_written() || !info.tolerates.contains(&"packets") {

@@ -8,7 +8,7 @@ use live::ssh::{HostLine, Route, SshOptions};
 use live::{ContainerizedSystem, DockerOptions};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare nodes.
 pub const SPARES: u16 = 3;

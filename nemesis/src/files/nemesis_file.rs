@@ -67,7 +67,9 @@ impl NemesisFile {
                 format!("`faults` at line {}: {why}", text[..faults.span().start].matches('\n').count() + 1)
             })?,
             (Some(_), _) => {
-                return Err("the file has both `faults` and [[fault]]: move all faults to the list".to_owned());
+                return Err(
+                    "the file has both `faults` and [[fault]]: move all faults to the list".to_owned()
+                );
             }
             (None, []) => return Err(NO_FAULTS.to_owned()),
             (None, tables) => of_tables(tables, registry),

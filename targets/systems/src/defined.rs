@@ -1,14 +1,13 @@
 //! A system that is described by a definition, a TOML file that says how to start and use it.
 
-use crate::application::Application;
 use crate::command;
-use crate::definition::Definition;
-use crate::drivers::{ClientEndpoint, Driver, RunFacts, driver_of};
-use crate::own_faults::OwnFault;
+use crate::description::Description;
+use crate::drivers::{ClientEndpoint, Driver, RunFacts};
+use crate::own_faults::{FaultState, OwnFault};
 use crate::supervisor::{
     ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
 };
-use crate::variables::{NodeVariables, Variables};
+use crate::variables::Variables;
 use cluster::{
     Addresses, BoxFuture, ClockTimes, Connecting, Framing, HarnessError, MembershipInterface, NodeCommand,
     NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
@@ -34,8 +33,7 @@ const START_SECONDS: u64 = 30;
 
 /// A system under test that is described by a definition, a TOML file that says how to start and use it.
 pub struct DefinedSystem {
-    definition: Arc<Definition>,
-    application: Application,
+    definition: Arc<Description>,
     /// This program, which supervises the processes of each node.
     program: PathBuf,
     driver: Arc<dyn Driver>,
@@ -45,6 +43,8 @@ pub struct DefinedSystem {
     nodes: Mutex<BTreeMap<NodeId, StartedNode>>,
     triggers: Vec<(MessageKind, Regex)>,
     changes: Mutex<BTreeMap<NodeId, Changes>>,
+    /// The state of each fault of the user, by its name.
+    faults: BTreeMap<String, Arc<FaultState>>,
 }
 
 /// How faults of the user have changed the start of a node.
@@ -63,32 +63,26 @@ struct StartedNode {
 }
 
 impl DefinedSystem {
-    /// Creates the system from its definition. `program` is the path of this program, which runs the processes of each node
-    /// with its command `supervise`.
+    /// Creates the system for one cluster. `program` is the path of this program, which runs the processes of each node with its
+    /// command `supervise`, and `run` is what client programs learn about the run.
     ///
     /// # Errors
     /// If the definition describes no valid client.
-    pub fn new(definition: Arc<Definition>, program: PathBuf) -> Result<DefinedSystem, HarnessError> {
-        DefinedSystem::for_run(definition, program, &RunFacts::default())
-    }
-
-    /// Like [`DefinedSystem::new`], with what client programs learn about the run.
-    ///
-    /// # Errors
-    /// If the definition describes no valid client.
-    pub fn for_run(
-        definition: Arc<Definition>,
+    #[doc(hidden)]
+    pub fn described(
+        definition: Arc<Description>,
         program: PathBuf,
         run: &RunFacts,
     ) -> Result<DefinedSystem, HarnessError> {
-        let driver = driver_of(&definition, &program, run);
         let refused = |why| HarnessError::new(format!("test {}", definition.name), why);
-        let application = definition.application();
-        let (driver, triggers) =
-            (driver.map_err(refused)?, application.own.patterns(&definition).map_err(refused)?);
+        let driver = definition.driver(&program, run).map_err(refused)?;
+
+        let own = &definition.application.own;
+        let triggers = own.patterns(&definition).map_err(refused)?;
+        let faults = own.faults().into_keys().map(|name| (name, Arc::default())).collect();
+
         Ok(DefinedSystem {
             definition,
-            application,
             program,
             driver,
             external: false,
@@ -96,6 +90,7 @@ impl DefinedSystem {
             nodes: Mutex::default(),
             triggers,
             changes: Mutex::default(),
+            faults,
         })
     }
 
@@ -119,12 +114,13 @@ impl DefinedSystem {
         let port = &self.definition.client.port;
         let mut variables = nodes.values().map(|node| &node.variables);
         // The engine shows whether a service is ready, and not all of them have the port.
-        let is_service = self.application.compose.is_some();
+        let is_service = self.definition.application.compose.is_some();
         let is_it = |node: &&Arc<Variables>| {
             node.address(port) == Some(address) || is_service && node.node.ip == address.ip()
         };
         let node = variables.find(is_it).cloned();
-        let may_lead = node.as_ref().is_some_and(|it| self.application.may_lead(NodeId(it.node.id)));
+        let may_lead =
+            node.as_ref().is_some_and(|it| self.definition.application.may_lead(NodeId(it.node.id)));
         let (ready, leader) =
             (Probe::port(port), self.definition.cluster.leader.clone().filter(|_| may_lead));
         let check = move || {
@@ -209,35 +205,38 @@ impl System for DefinedSystem {
     }
 
     fn node_command(&self, config: &NodeConfig) -> NodeCommand {
-        let Definition { cluster, client, members, .. } = &*self.definition;
-        let mut processes = self.application.processes(&self.definition, config.node);
-        for process in processes.iter_mut().filter(|_| self.application.has_assertions()) {
+        let Description { cluster, client, members, .. } = &*self.definition;
+        let mut processes = self.definition.processes_of(config.node);
+        for process in processes.iter_mut().filter(|_| self.definition.application.has_assertions()) {
             process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
         }
-        let mut variables = Variables::new(&self.definition, config);
+
+        let mut variables = self.definition.variables(config);
         let changes = self.changes.lock().unwrap_or_else(PoisonError::into_inner).get(&config.node).cloned();
         let Changes { settings, restore } = changes.unwrap_or_default();
         variables.settings.extend(settings);
         if let Some(first) = processes.first_mut().filter(|_| !restore.is_empty()) {
             first.setup = restore;
         }
+
         let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let started =
             StartedNode { variables: Arc::new(variables.clone()), directory: variables.dir.clone() };
         nodes.insert(config.node, started);
+
         let spec = NodeSpec {
             variables,
             processes,
-            leader: cluster.leader.clone().filter(|_| self.application.may_lead(config.node)),
-            members: members.clone().map(|definition| MembersSpec {
-                definition,
-                nodes: NodeVariables::of_all(&self.definition, config),
-            }),
+            leader: cluster.leader.clone().filter(|_| self.definition.application.may_lead(config.node)),
+            members: members
+                .clone()
+                .map(|definition| MembersSpec { definition, nodes: self.definition.reachable_nodes(config) }),
             client_port: client.port.clone(),
             control_port: config.ports.control,
             ready: config.ready.clone(),
         };
         let spec = serde_json::to_string(&spec).expect("a specification consists of texts and numbers");
+
         let mut args = vec!["supervise".to_owned(), "--parent".to_owned(), config.parent.to_string()];
         args.extend(self.has_clock_faults.then(|| "--clock-faults".to_owned()));
         args.push(spec);
@@ -268,15 +267,15 @@ impl System for DefinedSystem {
     }
 
     fn serves_clients(&self, node: NodeId) -> bool {
-        self.application.serves_clients(node)
+        self.definition.application.serves_clients(node)
     }
 
     fn start_stage(&self, node: NodeId) -> usize {
-        self.application.start_stage(node)
+        self.definition.application.start_stage(node)
     }
 
     fn initialize(&self) -> BoxFuture<Result<(), String>> {
-        let (init, limit) = (self.application.init.clone(), self.start_timeout());
+        let (init, limit) = (self.definition.application.init.clone(), self.start_timeout());
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let first = nodes.iter().find(|(node, _)| self.serves_clients(**node)).filter(|_| !init.is_empty());
         let Some(variables) = first.map(|(_, node)| Arc::clone(&node.variables)) else {
@@ -320,7 +319,7 @@ impl System for DefinedSystem {
     }
 
     fn membership_interface(&self) -> Result<MembershipInterface, String> {
-        let Definition { name, members, .. } = &*self.definition;
+        let Description { name, members, .. } = &*self.definition;
         let members = members.as_ref().ok_or_else(|| {
             format!(
                 "the definition of {name} has no section [members], which says how nodes join and leave \
@@ -339,7 +338,8 @@ impl System for DefinedSystem {
     }
 
     fn own_restart(&self, name: &str) -> Option<OwnRestart> {
-        let (fault, roles) = (self.application.own.find(name)?, &self.application.roles);
+        let (fault, roles) =
+            (self.definition.application.own.find(name)?, &self.definition.application.roles);
         if fault.restore.is_empty() {
             return fault.restart_with.as_ref().map(|_| OwnRestart::Rolling);
         }
@@ -355,15 +355,18 @@ impl System for DefinedSystem {
     fn own_step(&self, name: &str, step: OwnStep, node: NodeId) -> BoxFuture<Result<String, String>> {
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
         let variables = nodes.get(&node).map(|node| Arc::clone(&node.variables));
-        let (Some(fault), Some(variables)) = (self.application.own.find(name).cloned(), variables) else {
+        let fault = self.definition.application.own.find(name).cloned().zip(self.faults.get(name).cloned());
+        let (Some((fault, state)), Some(variables)) = (fault, variables) else {
             return Box::pin(ready(Err(format!("there is no fault {name}, or the node was never started"))));
         };
+
         if step == OwnStep::Reconfigure {
             return Box::pin(ready(Ok(self.reconfigure(node, &fault))));
         }
+
         let limit = self.start_timeout();
         Box::pin(async move {
-            spawn_blocking(move || fault.run(step, &variables, limit))
+            spawn_blocking(move || fault.run(&state, step, &variables, limit))
                 .await
                 .map_err(|error| error.to_string())?
         })

@@ -1,7 +1,7 @@
 //! The sections `[[fault]]` and `[triggers]` of a definition.
 
 use crate::command;
-use crate::definition::Definition;
+use crate::description::Description;
 use crate::drivers::excerpt;
 use crate::repair_log::{self, Entry, Repair};
 use crate::variables::Variables;
@@ -12,7 +12,7 @@ use regex::bytes::{Regex, RegexBuilder};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use toml::Spanned;
 
@@ -42,10 +42,11 @@ pub(crate) struct OwnFault {
     /// The command that fills the empty data directory of a node.
     #[serde(default)]
     pub restore: Vec<String>,
-    /// Its state on each node. Clones share it. It is locked during a step, so that no repair overtakes an injection.
-    #[serde(skip)]
-    progress: Arc<Mutex<BTreeMap<u16, Progress>>>,
 }
+
+/// The state of a fault on each node of one cluster. It is locked during a step, so that no repair overtakes an injection.
+#[derive(Debug, Default)]
+pub(crate) struct FaultState(Mutex<BTreeMap<u16, Progress>>);
 
 /// The state of a fault on one node, from its first injection until its repair.
 #[derive(Debug, Default)]
@@ -58,11 +59,15 @@ struct Progress {
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Trigger {
+pub(crate) struct Trigger {
     log: Spanned<String>,
 }
 
 impl OwnFaults {
+    pub(crate) fn of(definition: &Description) -> OwnFaults {
+        OwnFaults { faults: definition.faults.clone(), triggers: definition.triggers.clone() }
+    }
+
     /// Returns the name of each fault, with the words that choose its nodes by default.
     pub fn faults(&self) -> BTreeMap<String, String> {
         let of = |fault: &OwnFault| {
@@ -93,32 +98,28 @@ impl OwnFaults {
     }
 
     /// Returns each trigger with its pattern.
-    pub(crate) fn patterns(&self, definition: &Definition) -> Result<Vec<(MessageKind, Regex)>, String> {
+    pub(crate) fn patterns(&self, definition: &Description) -> Result<Vec<(MessageKind, Regex)>, String> {
         let pattern = |(name, Trigger { log }): (&String, &Trigger)| {
             let regex = RegexBuilder::new(log.get_ref()).unicode(false).build();
             let regex = regex.map_err(|why| format!("`log` is not a regular expression: {why}"));
             let taken = AwaitedEvent::ALL.map(AwaitedEvent::name);
             let both = check_name(name, &taken).and_then(|name| Ok((name, regex?)));
-            both.map_err(|why| format!("the trigger {name:?} in line {}: {why}", line(definition, log)))
+            both.map_err(|why| format!("the trigger {name:?} in line {}: {why}", definition.line_of(log)))
         };
         self.triggers.iter().map(pattern).collect()
     }
 
-    pub(crate) fn check(&self, definition: &Definition) -> Result<(), String> {
+    pub(crate) fn check(&self, definition: &Description) -> Result<(), String> {
         let mut taken =
             [&FaultKind::ALL.map(FaultKind::name)[..], &["all", "none", "together", "heal"]].concat();
         for fault in &self.faults {
-            let (name, line) = (fault.name.get_ref(), line(definition, &fault.name));
+            let (name, line) = (fault.name.get_ref(), definition.line_of(&fault.name));
             let checked = check_name(name, &taken).and_then(|_| fault.check(definition));
             checked.map_err(|why| format!("the fault {name:?} in line {line}: {why}"))?;
             taken.push(name);
         }
         self.patterns(definition).map(drop)
     }
-}
-
-fn line(definition: &Definition, value: &Spanned<String>) -> usize {
-    definition.source[..value.span().start].matches('\n').count() + 1
 }
 
 fn check_name(name: &str, taken: &[&str]) -> Result<MessageKind, String> {
@@ -133,7 +134,7 @@ impl OwnFault {
         [&self.inject, &self.evidence, &self.repair, &self.restore]
     }
 
-    fn check(&self, definition: &Definition) -> Result<(), String> {
+    fn check(&self, definition: &Description) -> Result<(), String> {
         if self.inject.is_empty() && self.restore.is_empty() && self.restart_with.is_none() {
             return Err("it needs `inject`, `restart_with` or `restore`".to_owned());
         }
@@ -147,12 +148,18 @@ impl OwnFault {
         // It may apply to one role only.
         let render =
             |node: &Variables| self.commands().into_iter().try_for_each(|it| node.render_all(it).map(drop));
-        Variables::imaginary(definition).iter().map(render).reduce(Result::or).unwrap_or(Ok(()))
+        definition.imaginary_variables().iter().map(render).reduce(Result::or).unwrap_or(Ok(()))
     }
 
     /// Takes a step with the variables of a node, and returns what it shows; nothing if it has no command.
-    pub(crate) fn run(&self, step: OwnStep, node: &Variables, limit: Duration) -> Result<String, String> {
-        let mut nodes = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn run(
+        &self,
+        state: &FaultState,
+        step: OwnStep,
+        node: &Variables,
+        limit: Duration,
+    ) -> Result<String, String> {
+        let mut nodes = state.0.lock().unwrap_or_else(PoisonError::into_inner);
         let progress = nodes.entry(node.node.id).or_default();
         let (key, words) = match step {
             OwnStep::Inject => ("inject", &self.inject),
@@ -226,7 +233,7 @@ mod tests {
     fn mistakes_are_refused_with_their_line() {
         let parse = |rest: &str| {
             let start = "name = 'a'\nsettings.v = 1\n[[process]]\nname = 'a'\nstart = ['a']\n";
-            Definition::parse(&format!("{start}{rest}"), None)
+            Description::parse(&format!("{start}{rest}"), None)
         };
         let sound =
             parse("[[fault]]\nname = 'up'\nrestart_with.v = 2\n[[fault]]\nname = 'c'\ninject = ['c']")

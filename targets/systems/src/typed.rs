@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 
 /// A whole number that may also be written as `3.0` or `"3"`.
+#[derive(Debug, Clone)]
 pub struct Whole<T>(pub T);
 
 impl<'de, T: TryFrom<i128>> Deserialize<'de> for Whole<T> {
@@ -60,6 +61,11 @@ pub fn optional_text<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Strin
         Some(number @ (toml::Value::Integer(_) | toml::Value::Float(_))) => Ok(Some(number.to_string())),
         Some(other) => Err(D::Error::custom(format!("expected a text, not a {}", other.type_str()))),
     }
+}
+
+/// Reads a text that may also be written as a number.
+pub fn text<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    Ok(optional_text(input)?.unwrap_or_default())
 }
 
 /// Reads a variant of an enumeration with names in kebab case.

@@ -1,7 +1,7 @@
 //! The variables of a definition, and their values for one node.
 
-use crate::application::Application;
-use crate::definition::{Definition, Process};
+use crate::description::Description;
+use crate::description::sections::Process;
 use cluster::{NodeConfig, Roles};
 use history::NodeId;
 use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value};
@@ -98,38 +98,32 @@ struct Extras<'a> {
     is_check: bool,
 }
 
-impl NodeVariables {
-    fn new(definition: &Definition, application: &Application, node: NodeId, ip: IpAddr) -> NodeVariables {
-        let port =
-            application.processes(definition, node).into_iter().flat_map(|process| process.ports).collect();
-        NodeVariables { id: node.0, name: application.roles.name(node), ip, port }
+impl Description {
+    fn variables_of_node(&self, node: NodeId, ip: IpAddr) -> NodeVariables {
+        let port = self.processes_of(node).into_iter().flat_map(|process| process.ports).collect();
+        NodeVariables { id: node.0, name: self.application.roles.name(node), ip, port }
     }
 
     /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in the order of their
     /// numbers. Not all of them have to be members.
-    pub fn of_all(definition: &Definition, config: &NodeConfig) -> Vec<NodeVariables> {
-        let application = definition.application();
+    pub(crate) fn reachable_nodes(&self, config: &NodeConfig) -> Vec<NodeVariables> {
         let address = |id: u16, ip: IpAddr| if ip.is_loopback() { loopback(config.parent, id) } else { ip };
-        let node =
-            |id: u16, ip: IpAddr| NodeVariables::new(definition, &application, NodeId(id), address(id, ip));
+        let node = |id: u16, ip: IpAddr| self.variables_of_node(NodeId(id), address(id, ip));
+
         let peers = config.peers.iter().map(|(peer, address)| node(peer.0, address.ip()));
         let mut nodes: Vec<NodeVariables> = peers.chain([node(config.node.0, config.listen)]).collect();
         nodes.sort_by_key(|node| node.id);
         nodes
     }
-}
 
-impl Variables {
-    /// The name of the file of the variable `faults`, beside that of `history`.
-    pub const FAULTS_FILE: &str = "faults.jsonl";
-
-    /// Returns the values of the variables in `definition` for the node with this configuration.
-    pub fn new(definition: &Definition, config: &NodeConfig) -> Variables {
-        let mut nodes = NodeVariables::of_all(definition, config);
+    /// Returns the values of the variables for the node with this configuration.
+    pub(crate) fn variables(&self, config: &NodeConfig) -> Variables {
+        let mut nodes = self.reachable_nodes(config);
         let own = nodes.iter().find(|node| node.id == config.node.0).cloned();
         nodes.retain(|node| config.members.contains(&NodeId(node.id)));
+
         let dir = config.ready.parent().map_or_else(|| config.data.clone(), PathBuf::from);
-        let home = definition.home.clone().unwrap_or_else(|| dir.clone());
+        let home = self.home.clone().unwrap_or_else(|| dir.clone());
         Variables {
             node: own.expect("a node is one of all nodes"),
             data: config.data.clone(),
@@ -137,35 +131,39 @@ impl Variables {
             home,
             nodes,
             joins: config.joins,
-            settings: definition.settings.clone(),
+            settings: self.settings.clone(),
         }
     }
 
     /// Returns the values for each node of a cluster with these addresses, as commands see them that run where clients run.
     /// `dir` is a directory for their files.
-    pub fn of_cluster(definition: &Definition, addresses: &[(NodeId, IpAddr)], dir: &Path) -> Vec<Variables> {
-        let application = definition.application();
-        let nodes =
-            addresses.iter().map(|(node, ip)| NodeVariables::new(definition, &application, *node, *ip));
-        let nodes: Vec<NodeVariables> = nodes.collect();
+    pub fn cluster_variables(&self, addresses: &[(NodeId, IpAddr)], dir: &Path) -> Vec<Variables> {
+        let nodes: Vec<NodeVariables> =
+            addresses.iter().map(|(node, ip)| self.variables_of_node(*node, *ip)).collect();
+
         let of_node = |node: &NodeVariables| Variables {
             node: node.clone(),
             data: dir.to_owned(),
             dir: dir.to_owned(),
-            home: definition.home.clone().unwrap_or_else(|| dir.to_owned()),
+            home: self.home.clone().unwrap_or_else(|| dir.to_owned()),
             nodes: nodes.clone(),
             joins: 0,
-            settings: definition.settings.clone(),
+            settings: self.settings.clone(),
         };
         nodes.iter().map(of_node).collect()
     }
 
     /// Returns the values for each node of an imaginary cluster, with which texts are checked before anything is started.
-    pub fn imaginary(definition: &Definition) -> Vec<Variables> {
+    pub fn imaginary_variables(&self) -> Vec<Variables> {
         let address = |node: NodeId| (node, IpAddr::V4(Ipv4Addr::new(10, 0, 0, node.0 as u8)));
-        let addresses: Vec<_> = NodeId::all(definition.nodes.max(1)).into_iter().map(address).collect();
-        Variables::of_cluster(definition, &addresses, Path::new("/dir"))
+        let addresses: Vec<_> = NodeId::all(self.nodes.max(1)).into_iter().map(address).collect();
+        self.cluster_variables(&addresses, Path::new("/dir"))
     }
+}
+
+impl Variables {
+    /// The name of the file of the variable `faults`, beside that of `history`.
+    pub const FAULTS_FILE: &str = "faults.jsonl";
 
     /// Returns these values with the directories that the node has in the run directory `run`.
     #[doc(hidden)]
@@ -352,7 +350,7 @@ fn shortened(text: &str) -> String {
     if short.len() < text.len() { short + "…" } else { short }
 }
 
-impl Definition {
+impl Description {
     /// Returns the new value of a setting. If it is a boolean that a condition tests, it must stay one: every word would be true.
     pub(crate) fn for_condition(
         &self,
@@ -374,32 +372,11 @@ impl Definition {
             None => Ok(value),
         }
     }
-
-    /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before anything
-    /// is started.
-    pub(crate) fn check_texts(&self, application: &Application) -> Result<(), String> {
-        for variables in Variables::imaginary(self) {
-            let node = NodeId(variables.node.id);
-            for process in application.processes(self, node) {
-                variables.check(&process).map_err(|why| format!("process {}: {why}", process.name))?;
-            }
-            if application.serves_clients(node) {
-                variables.render_all(self.client.command.as_deref().unwrap_or_default())?;
-                variables.render_all(&application.init).map_err(|why| format!("[cluster] init: {why}"))?;
-            }
-            if let Some(leader) = self.cluster.leader.as_ref().filter(|_| application.may_lead(node)) {
-                leader.validate(&variables).map_err(|why| format!("[cluster] leader: {why}"))?;
-            }
-            if let Some(members) = &self.members {
-                members.check(&variables).map_err(|why| format!("[members] {why}"))?;
-            }
-        }
-        Ok(())
-    }
 }
 
 impl Variables {
-    fn check(&self, process: &Process) -> Result<(), String> {
+    /// Checks that a process can be started, and its texts with these values.
+    pub(crate) fn check(&self, process: &Process) -> Result<(), String> {
         let Process { setup, start, unit, restart, env, user, files, ready, .. } = process;
         match (start.first(), unit) {
             (None, None) => {
@@ -426,7 +403,7 @@ mod tests {
     fn variables(listen: &str) -> Variables {
         let text = "name = \"kv\"\n[[process]]\nname = \"kv\"\nstart = [\"kv\"]\nports = { client = 7000 }\n[client]\n\
                     command = [\"c\"]\n[guarantees]\nregister = \"linearizable\"";
-        let definition = Definition::parse(text, None).unwrap();
+        let definition = Description::parse(text, None).unwrap();
         let config = NodeConfig {
             node: NodeId(2),
             peers: vec![
@@ -444,7 +421,7 @@ mod tests {
             ports: cluster::Ports::default(),
             parent: 0x1_0203,
         };
-        Variables::new(&definition, &config)
+        definition.variables(&config)
     }
 
     #[test]

@@ -4,7 +4,7 @@ use cluster::{Cluster, HarnessError};
 use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use systems::Definition;
+use systems::internal::Description;
 
 /// How long the supervisor of a node may take to exit after one of its processes.
 const EXIT_DELAY: Duration = Duration::from_millis(400);
@@ -14,7 +14,7 @@ const RESTART: Duration = Duration::from_secs(30);
 const LINES: usize = 8;
 
 /// Waits until the exit of a process during `init` has ended its node.
-pub fn await_exits(definition: &Definition) {
+pub fn await_exits(definition: &Description) {
     if !definition.application().init.is_empty() {
         sleep(EXIT_DELAY);
     }
@@ -24,7 +24,7 @@ pub fn await_exits(definition: &Definition) {
 ///
 /// # Errors
 /// If one does not, with the end of its log.
-pub fn check(definition: &Definition, cluster: &dyn Cluster, run: &Path) -> Result<(), HarnessError> {
+pub fn check(definition: &Description, cluster: &dyn Cluster, run: &Path) -> Result<(), HarnessError> {
     // Such programs have no moment at which they are ready.
     if definition.speaks_maelstrom() {
         return Ok(());

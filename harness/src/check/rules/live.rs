@@ -18,7 +18,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use systems::{Definition, Variables};
+use systems::Variables;
+use systems::internal::Description;
 
 /// The pause between two runs of a check under faults.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -76,7 +77,7 @@ impl LiveChecks {
     /// If one does not hold although nothing has happened yet, a node has exited by then, or `stop` becomes true.
     pub fn start(
         checks: &[Check],
-        definition: &Definition,
+        definition: &Description,
         cluster: &dyn Cluster,
         directory: &Path,
         (violated, stop): (&Arc<AtomicBool>, &AtomicBool),

@@ -28,7 +28,7 @@ use look::Look;
 use serde::Deserialize;
 use std::fs;
 use std::sync::atomic::AtomicBool;
-use systems::Definition;
+use systems::internal::Description;
 
 const WITHOUT_FAULTS: &str = " (without any fault: make sure that the check itself is right)";
 
@@ -76,7 +76,7 @@ pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Re
 /// Returns the report of each check: runs those that do not need the system, and reads the others from the run directory.
 pub fn conclude(
     checks: &[Check],
-    definition: &Definition,
+    definition: &Description,
     run: &RunDirectory,
     history: &History,
     (budget, stop): (&Budget, &AtomicBool),

@@ -20,10 +20,12 @@ mod tls;
 mod value_size;
 mod zookeeper;
 
+pub use crate::compat::driver_of;
 #[doc(hidden)]
 pub use http::escaping::KEPT_IN_URLS;
 
-use crate::definition::{ClientDefinition, Definition};
+use crate::description::Description;
+use crate::description::sections::ClientDefinition;
 use crate::variables::Variables;
 use cluster::{BoxFuture, Connecting};
 use history::{CallKind, FailReason, NodeId, ProcessId};
@@ -109,25 +111,27 @@ pub struct RunFacts {
     pub seed: Option<u64>,
 }
 
-/// Returns the driver of a definition, which also executes the operations of its `[workloads]`.
-///
-/// # Errors
-/// Those of [`driver`], and if the driver cannot execute these operations.
-pub fn driver_of(definition: &Definition, program: &Path, run: &RunFacts) -> Result<Arc<dyn Driver>, String> {
-    let (application, client) = (definition.application(), &definition.client);
-    if !application.operations.is_empty()
-        && client.command.is_none()
-        && client.driver.as_deref() != Some("http")
-    {
-        return Err(
-            "the operations of [workloads] need a [client] with `command`, or with driver = \"http\""
-                .to_owned(),
-        );
+impl Description {
+    /// Returns the driver of the clients, which also executes the operations of `[workloads]`.
+    ///
+    /// # Errors
+    /// Those of [`driver`], and if the driver cannot execute these operations.
+    pub fn driver(&self, program: &Path, run: &RunFacts) -> Result<Arc<dyn Driver>, String> {
+        let (application, client) = (self.application(), &self.client);
+
+        let takes_any_operation = client.command.is_some() || client.driver.as_deref() == Some("http");
+        if !application.operations.is_empty() && !takes_any_operation {
+            return Err(
+                "the operations of [workloads] need a [client] with `command`, or with driver = \"http\""
+                    .to_owned(),
+            );
+        }
+
+        if !application.has_client && client.driver.is_none() && client.command.is_none() {
+            return Ok(Arc::new(NoClient));
+        }
+        create(client, program, &application.operations, run)
     }
-    if !application.has_client && client.driver.is_none() && client.command.is_none() {
-        return Ok(Arc::new(NoClient));
-    }
-    create(client, program, &application.operations, run)
 }
 
 /// The driver of a definition without `[client]`.

@@ -2,7 +2,7 @@
 //! interface for that. This runs beside the node, where the commands are.
 
 use super::probe;
-use crate::definition::{MembersDefinition, MembersDriver};
+use crate::description::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
 use crate::variables::{NodeVariables, Variables};
 use history::{Membership, MembershipChange, NodeId};

@@ -15,7 +15,7 @@ pub use members::{MembersRequest, MembersSpec};
 pub use probe::Probe;
 pub use unit::{UnitArgs, run as run_unit};
 
-use crate::definition::Process;
+use crate::description::sections::Process;
 use crate::variables::Variables;
 use linux::clock::ClockObserver;
 use linux::clock::internal::clock_handler;

@@ -224,9 +224,9 @@ pub(super) fn run(words: &[String], directory: &Path, limit: Duration) -> Result
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::definition::{Definition, SHIPPED_DEFINITIONS};
     use crate::supervisor::POLL_INTERVAL;
     use crate::variables::NodeVariables;
+    use crate::{Definition, SHIPPED_DEFINITIONS};
     use linux::process;
     use std::collections::BTreeMap;
     use std::net::TcpListener;

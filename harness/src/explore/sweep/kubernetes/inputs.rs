@@ -8,7 +8,7 @@ use cluster::HarnessError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use std::path::{Path, PathBuf};
-use systems::SystemSpec;
+use systems::internal::SystemSpec;
 
 /// The directories whose contents a pod needs from its image.
 const OF_IMAGE: [&str; 12] = [
@@ -114,7 +114,7 @@ impl Inputs {
         if let SystemSpec::Defined(definition) = setup::system(&spec)? {
             let failed =
                 |error| HarnessError { doing: format!("send the files of {} to pods", spec.system), ..error };
-            let files = vm::files_of_definition(&definition, store).map_err(failed)?;
+            let files = vm::files_of_definition(&(*definition).clone().into(), store).map_err(failed)?;
             self.directories.extend(files.iter().filter_map(|file| Some(file.parent()?.to_owned())));
             self.files.extend(files);
         }

@@ -1,6 +1,7 @@
 //! Programs that speak Maelstrom's protocol as systems: the definition that stands for one, and what such definitions share.
 
-use crate::{Application, Definition};
+use super::Description;
+use super::sections::{ClientDefinition, Process};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -40,14 +41,20 @@ fn is_program(path: &Path) -> bool {
     is_read && !has_ending && (head.starts_with(b"\x7fELF") || is_script && !is_toml())
 }
 
-impl Definition {
+impl ClientDefinition {
+    pub(crate) fn speaks_maelstrom(&self) -> bool {
+        self.driver.as_deref() == Some(DRIVER)
+    }
+}
+
+impl Description {
     /// Returns whether its process speaks Maelstrom's protocol on its standard streams.
     pub fn speaks_maelstrom(&self) -> bool {
-        self.client.driver.as_deref() == Some(DRIVER)
+        self.client.speaks_maelstrom()
     }
 
     /// Returns the definition that stands for a program; `None` if the file is none.
-    pub(crate) fn of_program(path: &Path) -> Option<Result<Definition, String>> {
+    pub(super) fn of_program(path: &Path) -> Option<Result<Description, String>> {
         let file = path.file_name().filter(|_| is_program(path))?.to_string_lossy();
         // A link keeps its name, by which a program may choose what to do.
         let home = path.with_file_name(".").canonicalize().ok()?;
@@ -56,42 +63,39 @@ impl Definition {
         let text = format!(
             "name = {name:?}\nnodes = 5\nclient = {{ driver = {DRIVER:?}, directory = {directory} }}\n\n[[process]]\nname = \"node\"\nstart = [{start}]\n"
         );
-        Some(Definition::parse(&text, Some(home)))
+        Some(Description::parse(&text, Some(home)))
     }
 
     /// Adds the settings and faults that such a definition need not name.
-    pub(crate) fn add_maelstrom_defaults(&mut self, has_guarantees: bool) {
+    pub(super) fn add_maelstrom_defaults(&mut self) {
         let defaults: BTreeMap<String, Value> = toml::from_str(SETTINGS).unwrap_or_default();
         self.settings = defaults.into_iter().chain(std::mem::take(&mut self.settings)).collect();
-        if !has_guarantees {
+        if !self.has_guarantees() {
             self.guarantees.faults = vec!["partition".to_owned()];
         }
     }
 
     /// Refuses what such a definition cannot have.
-    pub(crate) fn check_for_maelstrom(&self, application: &Application) -> Result<(), String> {
-        let is_plain = |process: &crate::definition::Process| {
+    pub(super) fn check_for_maelstrom(&self) -> Result<(), String> {
+        let is_plain = |process: &Process| {
             let has_commands =
                 !process.setup.is_empty() || !process.restart.is_empty() || process.unit.is_some();
             let has_options = process.stop.is_some() || process.user.is_some() || process.ready.is_some();
             !has_commands && !has_options && process.ports.is_empty() && process.files.is_empty()
         };
-        let sections = self.source.parse::<toml::Table>().unwrap_or_default();
+
         let known = ["name", "about", "nodes", "settings", "process", "client", "guarantees"];
-        let surplus = sections.keys().find(|key| !known.contains(&key.as_str()));
-        let surplus = surplus.or(self.client.options.keys().find(|key| *key != "directory")).or(self
-            .guarantees
-            .workloads
-            .keys()
-            .next());
-        match surplus {
-            Some(key) => Err(format!(
+        let sections = self.written.iter().filter(|key| !known.contains(&key.as_str()));
+        let options = self.client.options.keys().filter(|key| *key != "directory");
+        if let Some(key) = sections.chain(options).chain(self.guarantees.workloads.keys()).next() {
+            return Err(format!(
                 "with driver = {DRIVER:?}, a definition cannot have {key:?} (docs/reference/maelstrom.md)"
-            )),
-            None if self.processes.len() == 1 && is_plain(&self.processes[0]) => {
-                self.check_texts(application)
-            }
-            None => Err(format!(
+            ));
+        }
+
+        match &self.processes[..] {
+            [process] if is_plain(process) => Ok(()),
+            _ => Err(format!(
                 "with driver = {DRIVER:?}, a definition has one [[process]], with `name`, `start` and `env`"
             )),
         }

@@ -1,0 +1,170 @@
+//! The definition of a system, parsed once: how to run its nodes, how clients reach them, and what it guarantees.
+//! `docs/reference/definitions.md` describes the format.
+//!
+//! A new key is a field of [`Description`] or of one of its sections, and its check in `validate.rs`.
+
+mod node_program;
+mod parse;
+pub(crate) mod sections;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+use crate::application::Application;
+use crate::own_faults::{OwnFault, Trigger};
+use crate::ranges::SettingRange;
+use crate::typed;
+use history::NodeId;
+use sections::{
+    CheckSection, ClientDefinition, ClusterDefinition, ComposeFiles, Guarantees, MembersDefinition, Process,
+    WorkloadSection,
+};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use toml::Spanned;
+
+/// Everything that the definition of a system says. A run carries it, and never reads the text again.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Description {
+    /// The system's name in run directories and reports.
+    #[serde(default)]
+    pub name: String,
+    /// A description of the system in one line.
+    #[serde(default)]
+    pub about: String,
+    /// The number of nodes in a test, unless the command line sets another one.
+    #[serde(default = "three", deserialize_with = "typed::number")]
+    pub nodes: u16,
+    /// The container image with the system's programs, unless `--image` names another one; `None` if there is no default.
+    pub image: Option<String>,
+    /// The settings of the system, by name, with their default values. The texts of the definition use them as variables, and
+    /// the command line can change them.
+    #[serde(default)]
+    pub settings: BTreeMap<String, serde_json::Value>,
+    /// The processes of each node, in the order in which they are started.
+    #[serde(default, rename = "process")]
+    pub processes: Vec<Process>,
+    /// How to recognise the leader, and how long nodes take to start.
+    #[serde(default)]
+    pub cluster: ClusterDefinition,
+    /// How nodes join and leave the running cluster; `None` if the members are fixed.
+    pub members: Option<MembersDefinition>,
+    /// How clients communicate with the system.
+    #[serde(default)]
+    pub client: ClientDefinition,
+    /// The consistency that the system's documentation guarantees, and under which faults.
+    #[serde(default)]
+    pub guarantees: Guarantees,
+    /// The number of nodes of each role, unless a setting changes it.
+    #[serde(default)]
+    pub(crate) roles: BTreeMap<String, Spanned<typed::Whole<u16>>>,
+    /// The Compose files whose services are the roles.
+    pub(crate) compose: Option<ComposeFiles>,
+    /// The workloads of the user, by name.
+    #[serde(default)]
+    pub(crate) workloads: BTreeMap<String, WorkloadSection>,
+    /// The rules of the user.
+    #[serde(default, rename = "check")]
+    pub checks: Vec<CheckSection>,
+    /// The faults of the user.
+    #[serde(default, rename = "fault")]
+    pub(crate) faults: Vec<OwnFault>,
+    /// The lines of logs for which faults can wait, by name.
+    #[serde(default)]
+    pub(crate) triggers: BTreeMap<String, Trigger>,
+    /// The values of settings from which `--swarm` draws.
+    #[serde(default)]
+    pub(crate) swarm: BTreeMap<String, SettingRange>,
+
+    /// The directory of the definition's file, in which commands are run; `None` for definitions that are part of the program.
+    #[serde(skip)]
+    pub home: Option<PathBuf>,
+    /// The text of the definition, as it was written.
+    #[serde(skip)]
+    pub source: String,
+    /// The keys and sections at the top level that the text has. The others have their defaults.
+    #[serde(skip)]
+    pub(crate) written: BTreeSet<String>,
+    /// What follows from the other fields for each node.
+    #[serde(skip)]
+    pub(crate) application: Application,
+}
+
+/// The default of `nodes`.
+pub(crate) fn three() -> u16 {
+    3
+}
+
+impl Description {
+    /// Returns the roles of the nodes, which of them clients use, and the operations and faults of the user.
+    pub fn application(&self) -> &Application {
+        &self.application
+    }
+
+    /// Returns whether the text has a section `[guarantees]`. If not, the tolerated faults are only a default.
+    pub fn has_guarantees(&self) -> bool {
+        self.written.contains("guarantees")
+    }
+
+    /// Returns the processes that a node runs.
+    pub fn processes_of(&self, node: NodeId) -> Vec<Process> {
+        self.application.select(&self.processes, node)
+    }
+
+    /// Returns the number of the line in which a value is written.
+    pub fn line_of<T>(&self, value: &Spanned<T>) -> usize {
+        self.source[..value.span().start].matches('\n').count() + 1
+    }
+
+    /// Returns the sections `[workloads.NAME]` as the type that generates their operations, which this crate does not know.
+    ///
+    /// # Errors
+    /// If one does not fit that type: where, and why.
+    pub fn workloads<W: DeserializeOwned>(&self) -> Result<BTreeMap<String, W>, String> {
+        let typed = serde_json::to_value(&self.workloads).and_then(serde_json::from_value);
+        typed.map_err(|error| {
+            // Values have no positions, so only the text can show the line of the mistake.
+            #[derive(Deserialize)]
+            struct Only<W> {
+                #[serde(rename = "workloads")]
+                _workloads: BTreeMap<String, W>,
+            }
+            let with_line = toml::from_str::<Only<W>>(&self.source).err();
+            with_line.map_or_else(|| error.to_string(), |error| error.to_string())
+        })
+    }
+
+    /// Returns the ports of all processes, by name.
+    pub fn ports(&self) -> BTreeMap<String, u16> {
+        self.processes.iter().flat_map(|process| process.ports.clone()).collect()
+    }
+
+    /// Returns whether systemd runs at least one process of each node.
+    pub fn uses_systemd(&self) -> bool {
+        self.processes.iter().any(|process| process.unit.is_some())
+    }
+
+    /// Returns the commands of all processes, probes, client programs and checks, each as a program and its arguments. They show which
+    /// programs a virtual machine needs. A shell script among the files of a process counts as the command `sh` with the text
+    /// of the script. Every text may contain variables.
+    pub fn commands(&self) -> Vec<Vec<String>> {
+        let probes = self.processes.iter().filter_map(|process| process.ready.as_ref());
+        let probes = probes.chain(&self.cluster.leader).filter_map(|probe| probe.command.clone());
+        let of_processes = self.processes.iter().flat_map(|process| {
+            let scripts = process.files.iter().filter(|(name, _)| name.ends_with(".sh"));
+            let scripts = scripts.map(|(_, text)| vec!["sh".to_owned(), text.clone()]);
+            [&process.setup, &process.start, &process.restart].map(Vec::clone).into_iter().chain(scripts)
+        });
+        let of_members =
+            self.members.iter().flat_map(|members| [&members.list, &members.add, &members.remove]).cloned();
+        let of_checks = self.checks.iter().flat_map(|check| [&check.command, &check.suite]).flatten();
+        let of_user =
+            of_checks.chain([&self.application.init]).chain(self.application.own.commands()).cloned();
+
+        let all = of_processes.chain(probes).chain(of_members).chain(self.client.command.clone());
+        all.chain(of_user).filter(|command| !command.is_empty()).collect()
+    }
+}

@@ -1,0 +1,189 @@
+//! From the text of a definition to its description.
+
+use super::Description;
+use super::sections::Process;
+use crate::shipped::SHIPPED_DEFINITIONS;
+use cluster::HarnessError;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue, Deserializer};
+
+/// The faults of an application without `[guarantees]`.
+const USUAL_FAULTS: [&str; 4] = ["partition", "kill", "pause", "packets"];
+
+/// The name that the port for clients gets in a service of a Compose file.
+const SERVICE_PORT: &str = "client";
+
+impl Description {
+    /// Reads a definition from a file. A program stands for one whose nodes speak Maelstrom's protocol.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or is not a valid definition. The error says where the mistake is and what is expected.
+    pub fn read(path: &Path) -> Result<Description, HarnessError> {
+        let failed = |why: String| {
+            let advice = "docs/reference/definitions.md describes definitions.";
+            HarnessError::new(format!("read the definition {}", path.display()), why).advise(advice)
+        };
+        if let Some(description) = Description::of_program(path) {
+            return description.map_err(failed);
+        }
+
+        let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let text = history::formats::decode_text(&bytes).map_err(failed)?;
+        let file = path.canonicalize().map_err(|error| failed(error.to_string()))?;
+        let home = file.parent().map(Path::to_owned);
+
+        Description::parse(&text, home).map_err(|why| failed(with_line(why, &text)))
+    }
+
+    /// Parses and checks the text of a definition. `home` is the directory of its file; `None` if it is part of the program.
+    ///
+    /// # Errors
+    /// If the text is not a valid definition. The error says where the mistake is and what is expected.
+    pub fn parse(text: &str, home: Option<PathBuf>) -> Result<Description, String> {
+        let description = Description { home, ..Description::unchecked(text)? };
+        if !description.written.contains("name") {
+            return Err("there is no `name`; begin with a line such as name = \"shop\"".to_owned());
+        }
+        description.checked()
+    }
+
+    /// Parses a text, and fills in the processes and defaults that it need not write.
+    pub(crate) fn unchecked(text: &str) -> Result<Description, String> {
+        let mut description = deserialize(text)?;
+
+        if description.compose.is_some() {
+            description.add_services()?;
+        }
+        description.add_shipped_processes()?;
+
+        if !description.has_guarantees() {
+            description.guarantees.faults = USUAL_FAULTS.map(str::to_owned).to_vec();
+        }
+        if description.speaks_maelstrom() {
+            description.add_maelstrom_defaults();
+        }
+
+        let has_own_size = description.written.contains("nodes") || description.members.is_some();
+        if !description.roles.is_empty() && has_own_size {
+            return Err(
+                "[roles] excludes `nodes` and [members]: each role has a fixed number of nodes".to_owned()
+            );
+        }
+        Ok(description)
+    }
+
+    /// Adds a process for each service of the Compose file. It is never started, and only has the port for clients.
+    fn add_services(&mut self) -> Result<(), String> {
+        if self.roles.is_empty() || !self.processes.is_empty() || self.image.is_some() {
+            let how = "`tribunal init --compose FILE` writes such a definition";
+            return Err(format!(
+                "`compose` needs [roles] with its services, and excludes [[process]] and `image`; {how}"
+            ));
+        }
+
+        // Services have no named ports, so `port` is a number here.
+        let number = std::mem::replace(&mut self.client.port, SERVICE_PORT.to_owned()).parse::<u16>();
+        let endpoint = self.client.role.as_ref().zip(number.ok());
+        if self.written.contains("client") && endpoint.is_none() {
+            let missing = "with `compose`, [client] needs `role`, a service, and `port`, the number of its port in the container";
+            return Err(missing.to_owned());
+        }
+
+        let service = |role: &String| {
+            let port = endpoint.filter(|(served, _)| *served == role);
+            Process {
+                name: role.clone(),
+                role: Some(role.clone()),
+                start: vec!["compose".to_owned()],
+                ports: BTreeMap::from_iter(port.map(|(_, number)| (SERVICE_PORT.to_owned(), number))),
+                ..Process::default()
+            }
+        };
+        self.processes = self.roles.keys().map(service).collect();
+        Ok(())
+    }
+
+    /// Replaces each process with `use` by the processes of that shipped definition, and adds their settings.
+    fn add_shipped_processes(&mut self) -> Result<(), String> {
+        for process in std::mem::take(&mut self.processes) {
+            let Some(name) = &process.shipped else {
+                self.processes.push(process);
+                continue;
+            };
+
+            let part = shipped_part(name)?;
+            self.processes.extend(part.processes.into_iter().map(|used| used.placed_like(&process)));
+            self.cluster.start_seconds = self.cluster.start_seconds.max(part.cluster.start_seconds);
+            for (name, default) in part.settings {
+                self.settings.entry(name).or_insert(default);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns what a text says literally.
+fn deserialize(text: &str) -> Result<Description, String> {
+    let mut table = DeTable::parse(text).map_err(|error| error.to_string())?;
+    let written = table.get_ref().keys().map(|key| key.get_ref().to_string()).collect();
+
+    if let Some(DeValue::Array(processes)) = table.get_mut().get_mut("process").map(Spanned::get_mut) {
+        for process in processes.iter_mut() {
+            if let DeValue::Table(keys) = process.get_mut() {
+                name_after_use(keys)?;
+            }
+        }
+    }
+
+    let description = Description::deserialize(Deserializer::from(table)).map_err(|mut error| {
+        error.set_input(Some(text));
+        error.to_string()
+    })?;
+    Ok(Description { source: text.to_owned(), written, ..description })
+}
+
+/// Gives a process with `use` the `name` that all processes need, after checking that it says only where and when it runs.
+fn name_after_use(process: &mut DeTable<'_>) -> Result<(), String> {
+    let Some(used) = process.get("use").cloned() else { return Ok(()) };
+
+    let is_allowed = |key: &str| ["use", "role", "after"].contains(&key);
+    if let Some(key) = process.keys().find(|key| !is_allowed(key.get_ref())) {
+        return Err(format!(
+            "a [[process]] with `use` cannot have `{key}`; to change it, copy it from `tribunal show`"
+        ));
+    }
+
+    process.insert(Spanned::new(used.span(), "name".into()), used);
+    Ok(())
+}
+
+/// Returns the shipped definition that a process names with `use`.
+fn shipped_part(name: &str) -> Result<Description, String> {
+    let Some((_, text)) = SHIPPED_DEFINITIONS.iter().find(|(shipped, _)| *shipped == name) else {
+        let known: Vec<&str> = SHIPPED_DEFINITIONS.iter().map(|(name, _)| *name).collect();
+        return Err(format!("use = {name:?}: use one of {}", known.join(", ")));
+    };
+
+    let part = Description::unchecked(text)?;
+    if !part.roles.is_empty() {
+        return Err(format!(
+            "use = {name:?}: it has roles of its own; copy them from `tribunal show {name}`"
+        ));
+    }
+    Ok(part)
+}
+
+/// Adds the line to an error that lacks it, if only one line of the file has the first text that the error quotes.
+fn with_line(why: String, text: &str) -> String {
+    let quoted =
+        why.split('"').nth(1).and_then(|it| it.split(['…', '\\']).next()).filter(|it| !it.is_empty());
+    let has_it =
+        |line: &str| quoted.is_some_and(|it| line.contains(it)) && !line.trim_start().starts_with('#');
+    match text.lines().zip(1..).filter(|(line, _)| has_it(line)).collect::<Vec<_>>()[..] {
+        [(_, number)] if !why.contains("line ") => format!("line {number}: {why}"),
+        _ => why,
+    }
+}

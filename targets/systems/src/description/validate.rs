@@ -1,0 +1,160 @@
+//! Checks what the types of a description do not express.
+
+use super::Description;
+use super::sections::Process;
+use crate::application::Application;
+use history::NodeId;
+use nix::sys::signal::Signal;
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Description {
+    /// Derives the application and the number of nodes from the other fields, and checks everything. A setting that changes the
+    /// size of a role needs this again.
+    pub(crate) fn checked(mut self) -> Result<Description, String> {
+        self.application = Application::of(&self)?;
+
+        let roles = &self.application.roles;
+        if !roles.is_empty() {
+            self.nodes = u16::try_from(roles.names().len()).unwrap_or(u16::MAX);
+        }
+
+        self.check().map(|()| self)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if self.name.is_empty() || !self.name.chars().all(is_plain) {
+            return Err(format!("name = {:?}: use only letters, digits, hyphens, dots and _", self.name));
+        }
+        if self.processes.is_empty() {
+            return Err("there is no [[process]]; each process of a node needs one".to_owned());
+        }
+        if !(1..=99).contains(&self.nodes) {
+            return Err(format!("nodes = {}: a cluster has 1 to 99 nodes", self.nodes));
+        }
+
+        if self.speaks_maelstrom() {
+            self.check_for_maelstrom()?;
+            return self.check_texts();
+        }
+
+        self.check_nodes()?;
+
+        let has_workload = !self.guarantees.workloads.is_empty() || !self.application.operations.is_empty();
+        if self.application.has_client && !has_workload {
+            let example = "register = \"linearizable\"";
+            return Err(format!(
+                "[guarantees] is empty; name a workload, such as {example}, or describe one in [workloads]"
+            ));
+        }
+
+        self.processes.iter().try_for_each(check_process)?;
+        self.application.own.check(self)?;
+        self.check_texts()
+    }
+
+    /// Checks that the processes of each node fit together, and that clients can reach a node.
+    fn check_nodes(&self) -> Result<(), String> {
+        let (application, nodes) = (&self.application, NodeId::all(self.nodes));
+        for node in &nodes {
+            let processes = self.processes_of(*node);
+            let serves_clients = application.has_client && application.serves_clients(*node);
+            check_names(&processes)?;
+            check_ports(&processes, Some(&self.client.port).filter(|_| serves_clients))?;
+        }
+
+        if !nodes.iter().any(|node| application.serves_clients(*node)) {
+            check_ports(&[], Some(&self.client.port))?;
+        }
+        Ok(())
+    }
+
+    /// Checks all texts with the values of an imaginary cluster, so that a misspelt variable is found before anything
+    /// is started.
+    fn check_texts(&self) -> Result<(), String> {
+        let application = &self.application;
+        for variables in self.imaginary_variables() {
+            let node = NodeId(variables.node.id);
+            for process in self.processes_of(node) {
+                variables.check(&process).map_err(|why| format!("process {}: {why}", process.name))?;
+            }
+
+            if application.serves_clients(node) {
+                variables.render_all(self.client.command.as_deref().unwrap_or_default())?;
+                variables.render_all(&application.init).map_err(|why| format!("[cluster] init: {why}"))?;
+            }
+
+            if let Some(leader) = self.cluster.leader.as_ref().filter(|_| application.may_lead(node)) {
+                leader.validate(&variables).map_err(|why| format!("[cluster] leader: {why}"))?;
+            }
+
+            if let Some(members) = &self.members {
+                members.check(&variables).map_err(|why| format!("[members] {why}"))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checks that the keys of a process fit together.
+fn check_process(process: &Process) -> Result<(), String> {
+    let Process { name, unit, start, restart, stop, env, user, .. } = process;
+
+    let has_command = !(start.is_empty() && restart.is_empty() && env.is_empty());
+    if unit.is_some() && (has_command || stop.is_some() || user.is_some()) {
+        return Err(format!(
+            "process {name}: with `unit`, systemd's unit sets what start, restart, stop, env and user would set; remove them"
+        ));
+    }
+
+    match stop.as_ref().filter(|stop| format!("SIG{stop}").parse::<Signal>().is_err()) {
+        Some(stop) => {
+            Err(format!("process {name}: stop = {stop:?} is no signal; use a name such as \"INT\""))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks that no process of a node has the name of another one, or replaces its files.
+fn check_names(processes: &[Process]) -> Result<(), String> {
+    let (mut names, mut files) = (BTreeSet::new(), BTreeMap::new());
+    for process in processes {
+        let name = &process.name;
+        if name.contains(['/', '\0']) || name.len() > 200 {
+            return Err(format!(
+                "process {name:?}: its name is part of a file name, so use a short one without /"
+            ));
+        }
+
+        // By its name, the supervisor knows whether a process was started before.
+        if !names.insert(name) {
+            return Err(format!("two processes have the name {name:?}: choose different names"));
+        }
+
+        for (file, text) in &process.files {
+            if files.insert(file, text).is_some_and(|other| other != text) {
+                return Err(format!(
+                    "process {name}: {file:?} would replace the file of another process: choose another name"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the ports of a node have different names, and that it has the one for its `clients`.
+fn check_ports(processes: &[Process], clients: Option<&String>) -> Result<(), String> {
+    let ports: BTreeSet<&str> =
+        processes.iter().flat_map(|process| process.ports.keys()).map(String::as_str).collect();
+    if ports.len() != processes.iter().map(|process| process.ports.len()).sum::<usize>() {
+        return Err("two processes have a port of the same name: choose different names".to_owned());
+    }
+
+    let Some(port) = clients.filter(|port| !ports.contains(port.as_str())) else { return Ok(()) };
+    let known = if ports.is_empty() {
+        String::new()
+    } else {
+        format!("; ports: {}", Vec::from_iter(ports).join(", "))
+    };
+    Err(format!("clients connect to port {port:?}, but no process has it{known}"))
+}
