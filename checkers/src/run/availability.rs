@@ -238,7 +238,7 @@ impl Checker for Availability {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Call, Evidence, Key, NodeId, ProcessId, Reply, UnknownReason};
+    use history::{Call, Evidence, FaultKind, Key, NodeId, ProcessId, Reply, UnknownReason};
 
     fn read(history: &mut History, process: u32, at: u64) {
         let call = Call::Read { key: Key(0) };

@@ -53,7 +53,7 @@ pub fn hardly_succeeded(history: &History) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{FailReason, Key, Operation, Outcome, Reply, Time, UnknownReason};
+    use history::{Call, FailReason, Key, Operation, Outcome, Reply, Time, UnknownReason};
 
     fn reason(call: &Call, ok: u64, others: u64, other: &Outcome) -> Option<String> {
         let operation = |at: u64| Operation {

@@ -20,7 +20,7 @@ fn printed(registry: &Registry, text: &str) -> String {
 fn every_request() -> Vec<Request> {
     let of_kind = |description: &'static FaultType| {
         let names = description.variants.iter().map(|variant| variant.name).chain([""]);
-        names.map(|name| Request::from(Intent::new(description).variant(name)))
+        names.map(move |name| Request::from(Intent::new(description).variant(name)))
     };
     FAULT_TYPES.iter().flat_map(of_kind).filter(|request| request.check().is_ok()).collect()
 }
