@@ -1,7 +1,7 @@
 //! Puts a run from a pod into the directory of its sweep.
 
 use super::messages;
-use crate::spec::{Setting, TestSpec, passwords, setup, swarm};
+use crate::spec::{Setting, Target, TestSpec, passwords, setup, swarm};
 use crate::store::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
 use crate::store::seal;
 use serde_json::json;
@@ -43,17 +43,20 @@ fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> b
     let (Some(mut recorded), Ok(system)) = (test.spec(), setup::system(requested)) else { return false };
     let mut drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());
     let source = if let SystemSpec::Defined(defined) = &system { &defined.source[..] } else { "" };
+
     // Their serialisation hides passwords.
     let are_among = |some: &[Setting], all: &[Setting]| {
         some.iter().all(|one| all.iter().any(|it| json!(it) == json!(one)))
     };
     let is_same_system = recorded.system == drawn.system
         || Path::new(&drawn.system).canonicalize().is_ok_and(|file| file == Path::new(&recorded.system));
+    let is_chosen_by_pod = drawn.on == Target::Auto && !recorded.on.properties().uses_infrastructure;
+
     is_same_system
         && definition == source
         && recorded.command == passwords::hide(&drawn.command)
         && are_among(&recorded.set, &drawn.set)
         && are_among(&recorded.client_option, &drawn.client_option)
         && recorded.on.engine() == drawn.on.engine()
-        && (recorded.on.name() == drawn.on.name() || drawn.on.name() == "auto" && recorded.on.name() != "ssh")
+        && (recorded.on.name() == drawn.on.name() || is_chosen_by_pod)
 }
