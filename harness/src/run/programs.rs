@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use systems::Variables;
 use systems::internal::Description;
 use workloads::{Context, GeneratorStep, Settings};
 

@@ -13,6 +13,7 @@ pub mod drivers;
 mod frames;
 mod json_lines;
 mod own_faults;
+mod probe;
 mod ranges;
 mod reference;
 mod repair_log;

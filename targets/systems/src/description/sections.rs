@@ -1,7 +1,7 @@
 //! The sections of a definition. Users of the library can read their public fields, but cannot name these types, so they may grow.
 
 use crate::application::Balance;
-use crate::supervisor::Probe;
+use crate::probe::Probe;
 use crate::typed;
 use crate::variables::Variables;
 use linux::disk::internal::DiskModel;

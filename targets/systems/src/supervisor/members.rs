@@ -1,9 +1,9 @@
 //! Reads and changes the members of the cluster for the harness: by commands of the definition, or by the system's own
 //! interface for that. This runs beside the node, where the commands are.
 
-use super::probe;
 use crate::description::sections::{MembersDefinition, MembersDriver};
 use crate::drivers::etcd::members::MembersConnection;
+use crate::probe;
 use crate::variables::{NodeVariables, Variables};
 use history::{Membership, MembershipChange, NodeId};
 use serde::{Deserialize, Serialize};

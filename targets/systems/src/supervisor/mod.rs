@@ -7,12 +7,11 @@
 mod journal;
 mod members;
 mod names;
-mod probe;
 mod unit;
 mod user;
 
+pub use crate::probe::Probe;
 pub use members::{MembersRequest, MembersSpec};
-pub use probe::Probe;
 pub use unit::{UnitArgs, run as run_unit};
 
 use crate::description::sections::Process;
@@ -44,7 +43,7 @@ use unit::SystemdUnit;
 use user::User;
 
 /// How often processes are polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node is probed: whether it is ready, and whether it is the leader.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a process without ports and probes must run to be ready. An earlier exit is a failed start, not an anomaly.

@@ -215,7 +215,7 @@ fn fetch_page(url: &str) -> Result<String, String> {
 }
 
 /// Runs a command in this directory, and returns its output if it succeeds within `limit`.
-pub(super) fn run(words: &[String], directory: &Path, limit: Duration) -> Result<String, String> {
+pub(crate) fn run(words: &[String], directory: &Path, limit: Duration) -> Result<String, String> {
     let command::Finished { status, output, errors } =
         command::run(command::prepare(words, directory)?, limit, None)?;
     if status.success() { Ok(output) } else { Err(format!("{}: {status}: {}", words[0], errors.trim())) }
