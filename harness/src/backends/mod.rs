@@ -1,5 +1,100 @@
-//! The places where nodes run. Other folders ask for their [`Properties`].
+//! The places where nodes run.
+//!
+//! Each [`Target`] has a module with its [`Backend`]. A backend knows nothing of tests: it gets a [`Request`] for a cluster. The
+//! other folders ask it, or its [`Properties`], and name no target.
 
-mod properties;
+mod auto;
+pub(crate) mod docker;
+pub(crate) mod interface;
+mod local;
+pub(crate) mod netns;
+pub(crate) mod nodes;
+pub(crate) mod sim;
+pub(crate) mod ssh;
+pub(crate) mod vm;
 
-pub(crate) use properties::{Cost, Disks, Properties};
+pub(crate) use interface::{Backend, Cost, Deployed, Disks, Form, Properties, Request, SPARES};
+
+use docker::EngineOptions;
+use serde::{Deserialize, Serialize};
+
+/// Where a cluster runs.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Target {
+    /// Network namespaces if available, otherwise local processes. Without root, only a process with a single thread gets them.
+    #[default]
+    Auto,
+    /// A deterministic simulation in virtual time.
+    Sim(sim::SimOptions),
+    /// Local processes; partitions and packet faults only for protocols of the reference node.
+    Local,
+    /// Local processes in one network namespace each.
+    Netns,
+    /// Network namespaces in a virtual machine in which time and randomness depend only on the seed.
+    Vm(vm::VmOptions),
+    /// Processes in one container each.
+    Docker(EngineOptions),
+    /// Processes on other hosts. It needs the feature `ssh`.
+    Ssh(ssh::HostOptions),
+}
+
+impl Target {
+    /// Returns the simulator with its default options.
+    pub fn sim() -> Target {
+        Target::Sim(sim::SimOptions::default())
+    }
+
+    /// Returns the target's name as `--on` accepts it, such as `netns`.
+    pub fn name(&self) -> &'static str {
+        self.backend().name()
+    }
+
+    /// Returns whether the same test gives the same history there, event for event.
+    pub fn is_deterministic(&self) -> bool {
+        self.properties().replays_exactly
+    }
+
+    /// Returns what the target can do.
+    pub(crate) fn properties(&self) -> Properties {
+        self.backend().properties()
+    }
+
+    /// Returns what runs nodes there. The options of a target are its backend.
+    pub(crate) fn backend(&self) -> &dyn Backend {
+        match self {
+            Target::Auto => &auto::Auto,
+            Target::Sim(options) => options,
+            Target::Local => &local::Local,
+            Target::Netns => &netns::Netns,
+            Target::Vm(options) => options,
+            Target::Docker(options) => options,
+            Target::Ssh(options) => options,
+        }
+    }
+
+    /// Returns the backend to change its options; `None` if it has none.
+    pub(crate) fn options_mut(&mut self) -> Option<&mut dyn Backend> {
+        match self {
+            Target::Auto | Target::Local | Target::Netns => None,
+            Target::Sim(options) => Some(options),
+            Target::Vm(options) => Some(options),
+            Target::Docker(options) => Some(options),
+            Target::Ssh(options) => Some(options),
+        }
+    }
+
+    pub(crate) fn is_sim(&self) -> bool {
+        matches!(self, Target::Sim(_))
+    }
+
+    pub(crate) fn is_vm(&self) -> bool {
+        matches!(self, Target::Vm(_))
+    }
+
+    /// Returns the containers of the user in which the nodes run, if any.
+    pub(crate) fn containers(&self) -> &[String] {
+        if let Target::Docker(engine) = self { &engine.containers } else { &[] }
+    }
+}

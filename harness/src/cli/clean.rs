@@ -4,8 +4,9 @@
 //! controller is killed with SIGKILL, it can leave mounts of lossy disks, containers, control groups, processes of the command of
 //! `up`, faults of its definition, and faults in containers of the user. The warden process removes these, unless it was killed too.
 
-use crate::cli::args::target_options;
-use crate::cli::args::{CleanArgs, EngineArgs, Target};
+use crate::backends::interface::Cleaned;
+use crate::cli::args::EngineArgs;
+use crate::cli::args::targets::{InfrastructureArgs, MachineArgs, TargetOptions};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use cluster::HarnessError;
@@ -16,15 +17,13 @@ use std::fmt::Write;
 
 /// Removes the mounts, control groups, containers and files that ended runs have left, and reverts their faults in the user's
 /// containers. Returns `Exit::Harness` if a step fails, and `Exit::Usage` if an option or the list of hosts is invalid.
-pub fn clean(args: &CleanArgs) -> Exit {
-    if let Err(error) = refuse_without_effect(args) {
+pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
+    // A mistake in the options is reported before anything is removed.
+    let options = TargetOptions { machine: MachineArgs::default(), infrastructure };
+    if let Err(error) = refuse_without_effect(&options).and_then(|()| options.validate()) {
         return terminal::fail(&error, Exit::Usage);
     }
-    let hosts = match args.ssh.hosts.as_ref().map(|_| target_options::hosts(&args.ssh)).transpose() {
-        Ok(hosts) => hosts,
-        // Validate the hosts before removing anything.
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+
     let (mut page, mut failed) = (String::new(), false);
     let mut report_step = |done: Result<String, String>| match done {
         Ok(step) => {
@@ -37,6 +36,7 @@ pub fn clean(args: &CleanArgs) -> Exit {
             terminal::warn(&why);
         }
     };
+
     for session in Lineage::orphaned(Role::Session) {
         report_step(session.end().map(|count| format!("ended {count} processes of the command of `up`")));
     }
@@ -56,50 +56,31 @@ pub fn clean(args: &CleanArgs) -> Exit {
         report_step(container.map(|name| format!("reverted the faults in the container {name}")));
     }
     systems::repair_faults(Process::is_gone).into_iter().for_each(&mut report_step);
-    match vm::remove_saved_machines() {
-        Ok(Some((count, cache))) if count > 0 => {
-            report_step(Ok(format!("removed {count} saved virtual machines from {}", cache.display())));
+
+    for cleaned in options.reachable().into_iter().flat_map(|name| options.target(name).backend().clean()) {
+        match cleaned {
+            Cleaned::Done(step) => report_step(Ok(step)),
+            Cleaned::Failed(why) => report_step(Err(why)),
+            Cleaned::Unchecked(why) => terminal::warn(&why),
         }
-        Ok(_) => {}
-        Err(error) => report_step(Err(format!("cannot remove saved virtual machines: {error}"))),
     }
-    let engine = target_options::docker_options(&args.engine);
-    if let Some(hosts) = hosts {
-        let cleaned = live::ssh::clean(&hosts, &target_options::ssh_options(&args.ssh, &engine));
-        report_step(
-            cleaned
-                .map(|()| "removed Tribunal's files and processes from the hosts".to_owned())
-                .map_err(|error| error.to_string()),
-        );
-    }
-    match engine.clean() {
-        Ok(Some(names)) => names.into_iter().for_each(|name| report_step(Ok(format!("removed {name}")))),
-        // Without a container engine there are no containers.
-        Ok(None) => {
-            report_step(Ok(format!("skipped containers: {} is not installed", args.engine.docker_command)));
-        }
-        // On many machines it is installed and never used by Tribunal, so this is no failure.
-        Err(error) => terminal::warn(&format!("containers were not checked: {error}")),
-    }
+
     terminal::print(if page.is_empty() { "nothing to clean\n" } else { &page });
     if failed { Exit::Harness } else { Exit::Valid }
 }
 
 /// Refuses options for hosts if no hosts are given, since they would not be cleaned. Options that version 0.1 ignored, and
 /// those without which more is cleaned, only cause a warning.
-fn refuse_without_effect(args: &CleanArgs) -> Result<(), HarnessError> {
-    let targets: &[Target] = match &args.ssh.hosts {
-        Some(_) => &[Target::Docker, Target::Ssh],
-        None => &[Target::Docker],
-    };
-    for option in target_options::misplaced_options(&args.ssh, &args.engine, None, targets) {
+fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
+    for option in options.misplaced(&options.reachable()) {
         let (flag, why) = (option.flag, "it requires --hosts FILE");
         if !option.was_ignored {
             return Err(HarnessError::new(format!("use {flag}"), why));
         }
         terminal::warn(&format!("{flag} has no effect: {why}"));
     }
-    let EngineArgs { containers, compose, image, .. } = &args.engine;
+
+    let EngineArgs { containers, compose, image, .. } = &options.infrastructure.engine;
     let ignored = [
         (!containers.is_empty(), "--containers"),
         (compose.is_some(), "--compose"),

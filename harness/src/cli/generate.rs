@@ -1,6 +1,6 @@
 //! `tribunal generate`: shell completions and manual pages, for packages.
 
-use crate::cli::args::mapping::command;
+use crate::cli::args::command;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use clap_complete::Shell;

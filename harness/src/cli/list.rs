@@ -1,6 +1,6 @@
 //! `tribunal list`: the available systems, workloads, faults, targets, bugs and models.
 
-use crate::cli::args::{ListArgs, Target, Topic};
+use crate::cli::args::{ListArgs, TargetName, Topic};
 use crate::cli::exit::Exit;
 use clap::ValueEnum;
 use history::{AwaitedEvent, FaultKind};
@@ -66,11 +66,11 @@ fn rows(topic: Topic) -> Vec<(String, String)> {
                 .collect()
         }
         Topic::Targets => {
-            let about = |target: &Target| {
+            let about = |target: &TargetName| {
                 let value = target.to_possible_value()?;
                 Some((value.get_name().to_owned(), value.get_help()?.to_string()))
             };
-            Target::value_variants().iter().filter_map(about).collect()
+            TargetName::value_variants().iter().filter_map(about).collect()
         }
         Topic::Models => checkers::catalog::MODELS.iter().map(model).collect(),
         Topic::Bugs => {

@@ -28,8 +28,8 @@ mod up;
 use crate::run::{program, warden};
 use crate::store::masking;
 use crate::store::run_directory::RunDirectory;
-use args::mapping::{MoreTestArgs, Parsed};
-use args::{Command, WardenArgs, mapping, typed};
+use args::commands::{self, MaelstromCommand};
+use args::{Command, WardenArgs, typed};
 use exit::Exit;
 use linux::process::Process;
 use live::warden::WatchedRun;
@@ -42,53 +42,52 @@ pub fn main() -> ExitCode {
     if let Some(exit) = execute::execute(&arguments).or_else(|| pod::execute(&arguments)) {
         return exit.into();
     }
-    let (parsed, matches) = match mapping::parse(typed::normalized(maelstrom::as_command(arguments))) {
-        Ok(parsed) => parsed,
+
+    match commands::parse(typed::normalized(maelstrom::as_command(arguments))) {
+        Ok(command) => run(command),
         Err(error) => {
             let usage = error.use_stderr();
             let _ = error.print();
-            return if usage { Exit::Usage } else { Exit::Valid }.into();
+            ExitCode::from(if usage { Exit::Usage } else { Exit::Valid })
         }
-    };
-    if mapping::wants_json(&matches) {
+    }
+}
+
+fn run(command: Command) -> ExitCode {
+    if command.wants_json() {
         terminal::use_json();
     }
-    let (args, mapping) = match parsed {
-        Parsed::Known(args, mapping) => (*args, mapping),
-        Parsed::Up(options) => return up::up(*options, MoreTestArgs::of(&matches)).into(),
-        Parsed::Maelstrom(options) => return maelstrom::test(&options).into(),
-        Parsed::Sweep(options, more) => {
-            return sweep::sweep(&options, &more, args::is_trusted(&matches)).into();
-        }
-        Parsed::Fault(options) => return up::fault(&options).into(),
-    };
-    match args.command {
-        Command::Test(options) => test::test(*options, MoreTestArgs::of(&matches)).into(),
-        Command::Record(options) => test::record(options.spec()).into(),
+
+    match command {
+        Command::Test(args) => test::test(*args).into(),
+        Command::Up(args) => up::up(*args).into(),
+        Command::Fault { args, .. } => up::fault(&args).into(),
+        Command::Maelstrom { command: MaelstromCommand::Test { args, .. } } => maelstrom::test(&args).into(),
+        Command::Record(args) => test::record(args.spec()).into(),
         Command::Machine => vm::run_guest(),
-        Command::Check(options) => check::check(&options, &mapping, args::is_trusted(&matches)).into(),
-        Command::Bench(options) => bench::bench(&options).into(),
-        Command::List(options) => list::list(&options).into(),
-        Command::Init(options) => match mapping::compose_of(&matches) {
-            Some(file) => definitions::init_for_compose(&options, file).into(),
-            None => definitions::init(&options, mapping::example_of(&matches)).into(),
+        Command::Check { args, mapping, trust } => check::check(&args, &mapping, trust.is_given).into(),
+        Command::Bench(args) => bench::bench(&args).into(),
+        Command::List { args, .. } => list::list(&args).into(),
+        Command::Init { args, more } => match &more.compose {
+            Some(file) => definitions::init_for_compose(&args, file).into(),
+            None => definitions::init(&args, &more.example).into(),
         },
-        Command::Show(options) => definitions::show(&options).into(),
-        Command::Doctor(options) => warden::watching(|| doctor::doctor(&options)).into(),
-        Command::Runs(options) => runs::runs(&options).into(),
-        Command::Sweep(_) => unreachable!("it is parsed with its other options"),
-        Command::Merge(options) => sweep::merge(&options).into(),
-        Command::Compare(options) => compare::compare(&options).into(),
-        Command::Serve(options) => serve::serve(&options).into(),
-        Command::Replay(options) => replay::replay(&options, args::is_trusted(&matches)).into(),
-        Command::Shrink(options) => shrink::shrink(&options, args::is_trusted(&matches)).into(),
-        Command::Clean(options) => clean::clean(&options).into(),
+        Command::Show(args) => definitions::show(&args).into(),
+        Command::Doctor { args, .. } => warden::watching(|| doctor::doctor(&args)).into(),
+        Command::Runs { args, .. } => runs::runs(&args).into(),
+        Command::Sweep { args, more, trust, .. } => sweep::sweep(&args, &more, trust.is_given).into(),
+        Command::Merge { args, .. } => sweep::merge(&args).into(),
+        Command::Compare { args, .. } => compare::compare(&args).into(),
+        Command::Serve(args) => serve::serve(&args).into(),
+        Command::Replay { args, trust, .. } => replay::replay(&args, trust.is_given).into(),
+        Command::Shrink { args, trust, .. } => shrink::shrink(&args, trust.is_given).into(),
+        Command::Clean { args, .. } => clean::clean(args).into(),
         Command::Generate { directory } => generate::generate(&directory).into(),
-        Command::Agent(options) => agent::run(&options),
-        Command::Warden(options) => watch(options),
-        Command::Supervise(options) => systems::supervisor::supervise(&options),
-        Command::Unit(options) => systems::supervisor::run_unit(&options),
-        Command::Node(options) => node(*options),
+        Command::Agent(args) => agent::run(&args),
+        Command::Warden(args) => watch(args),
+        Command::Supervise(args) => systems::supervisor::supervise(&args),
+        Command::Unit(args) => systems::supervisor::run_unit(&args),
+        Command::Node(args) => node(*args),
     }
 }
 
@@ -124,6 +123,5 @@ fn watch(WardenArgs { controller, directory, docker_command }: WardenArgs) -> Ex
 #[cfg(test)]
 pub fn spec_of_words(words: &[&str]) -> crate::TestSpec {
     program::use_own();
-    let (args, more) = args::TestArgs::parse(["test"].iter().chain(words)).unwrap();
-    more.added_to(args.outline())
+    args::TestArgs::parse(["test"].iter().chain(words)).unwrap().outline()
 }

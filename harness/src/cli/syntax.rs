@@ -1,6 +1,6 @@
 //! Lends the parser of the command line to the library.
 
-use super::args::{TestArgs, target_options, typed};
+use super::args::{TestArgs, typed};
 use crate::spec::TestSpec;
 use crate::spec::syntax::Syntax;
 use cluster::HarnessError;
@@ -14,7 +14,7 @@ impl Syntax for CommandLine {
     }
 
     fn parse(&self, words: &[String]) -> Result<TestSpec, String> {
-        TestArgs::parse(words).map(|(args, more)| more.added_to(args.outline()))
+        TestArgs::parse(words).map(|args| args.outline())
     }
 
     fn outline(&self, words: &[String]) -> Result<TestSpec, String> {
@@ -22,9 +22,8 @@ impl Syntax for CommandLine {
     }
 
     fn resolve(&self, words: &[String]) -> Result<TestSpec, HarnessError> {
-        let (args, more) =
+        let args =
             TestArgs::parse(words).map_err(|why| HarnessError::new("use the options of the test", why))?;
-        let (on, _) = target_options::resolve_for(args.on, &args.system)?;
-        Ok(more.added_to(TestArgs { on, ..args }.spec()?))
+        args.resolved()?.0.spec()
     }
 }

@@ -1,12 +1,11 @@
 //! `tribunal doctor SYSTEM`: tries the definition of a system step by step.
 
+use crate::backends::Request;
 use crate::check::analyze::DEFAULT_MEMORY_LIMIT;
 use crate::check::rules::{conclude, live::LiveChecks};
-use crate::cli::args::target_options;
-use crate::cli::args::{DoctorArgs, Target};
+use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
-use crate::run::deployment::Deployment;
 use crate::spec::faults;
 use crate::spec::guarantees::{self, Guarantee};
 use crate::spec::passwords;
@@ -51,7 +50,7 @@ pub fn check(name: &str, args: &DoctorArgs) -> Exit {
 }
 
 fn try_out(name: &str, args: &DoctorArgs) -> Result<(), HarnessError> {
-    let mut system = compose::find(name, &spec::Target::Docker(args.engine.options()))?;
+    let mut system = compose::find(name, &args.targets.options().target(TargetName::Docker))?;
     // As in a repeated run. Client programs have no options.
     if matches!(&system, SystemSpec::Defined(definition) if definition.client.driver.is_some())
         && let Ok(password) = passwords::client_option("password=…")
@@ -76,42 +75,33 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
             .advise(format!("Use `tribunal test {name} --nemesis none --workload NAME`.")));
     }
     let guarantees = guarantees::check(definition)?;
-    if args.on == Some(Target::Vm) {
-        let why = "systems are tried without a virtual machine";
-        return Err(
-            HarnessError::new("use --on vm", why).advise("Use --on netns, which runs the same programs.")
-        );
-    }
-    let (target, _) = target_options::resolve_for(args.on.unwrap_or(Target::Auto), name)?;
-    let engine = target_options::with_compose_containers(args.engine.clone())?;
-    let nodes = match engine.containers.is_empty() {
-        true => args.nodes.unwrap_or(definition.nodes),
-        false => setup::number_of_containers(&engine.containers, args.nodes)?,
-    };
-    setup::nodes_of_roles(&system, Some(nodes), &engine.containers)?;
+
+    let target = target(name, args)?;
+    let backend = target.backend();
+    let nodes = backend.required_nodes(&system, args.nodes)?.or(args.nodes).unwrap_or(definition.nodes);
+    setup::nodes_of_roles(&system, Some(nodes))?;
     setup::check_nodes(nodes)?;
-    let spares = match target {
-        _ if definition.members.is_none() || !engine.containers.is_empty() => 0,
-        Target::Ssh => target_options::spare_hosts(&args.ssh, nodes)?.min(1),
-        _ => 1,
-    };
+    let spares = if definition.members.is_some() { backend.spares(nodes)?.min(1) } else { 0 };
+
     let directory =
         tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
-    let on = target.with_options(&engine, &args.ssh, None);
     let rules = Rules::of(definition).unwrap_or_default();
     let first =
         rules.workloads.keys().next().map(String::as_str).or(guarantees.first().map(|(it, _)| it.name));
-    let run = RunFacts { workload: first.map(str::to_owned), seed: Some(1) };
-    let deployment =
-        Deployment { run, ..Deployment::new(on, system.clone(), nodes, spares, directory.path().to_owned()) };
-    let mut cluster = deployment.prepare()?;
+    let request = Request {
+        run: RunFacts { workload: first.map(str::to_owned), seed: Some(1) },
+        clients: Some(1),
+        ..Request::new(system.clone(), nodes, spares, directory.path().to_owned())
+    };
+    let mut cluster = backend.deploy(&request)?.into_cluster()?;
     faults::check_leader(&system, &faults::tolerated_faults(&system, &cluster.abilities())?)?;
     step("definition", "valid");
+
     let begin = Instant::now();
-    cluster.expect_clients(1);
     cluster.start()?;
     let seconds = begin.elapsed().as_secs_f64();
     step("cluster", &format!("{} nodes on {} after {seconds:.1} s", cluster.nodes().len(), target.name()));
+
     try_workloads(
         cluster.as_mut(),
         definition,
@@ -121,6 +111,26 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     change_members(cluster.as_mut())?;
     try_own_faults(cluster.as_mut(), &system)?;
     cluster.stop()
+}
+
+/// Returns the target on which a system is tried.
+fn target(system: &str, args: &DoctorArgs) -> Result<spec::Target, HarnessError> {
+    let options = args.targets.options();
+    let (chosen, _) = options.target(args.targets.on.unwrap_or(TargetName::Auto)).resolve_for(system)?;
+    if chosen.properties().is_enclosed {
+        let error = HarnessError::new(
+            format!("use --on {}", chosen.name()),
+            "systems are tried without a virtual machine",
+        );
+        return Err(error.advise("Use --on netns, which runs the same programs."));
+    }
+
+    // What was chosen for `auto` has only its default options.
+    let mut target = options.target(TargetName::of(&chosen));
+    if let Some(backend) = target.options_mut() {
+        backend.look_up()?;
+    }
+    Ok(target)
 }
 
 /// Tries each workload. The checks are tried with the operations of the first workload of the definition.

@@ -1,7 +1,6 @@
 //! `tribunal test`: runs one test and prints its result.
 
-use super::args::mapping::MoreTestArgs;
-use super::args::{TestArgs, target_options};
+use super::args::{TestArgs, without_effect};
 use super::exit::Exit;
 use super::terminal::progress::Progress;
 use super::terminal::{self, github, signals};
@@ -14,7 +13,7 @@ use cluster::HarnessError;
 use serde_json::json;
 
 /// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
-pub fn test(args: TestArgs, more: MoreTestArgs) -> Exit {
+pub fn test(args: TestArgs) -> Exit {
     terminal::start_logging();
     let (quiet, system) = (args.quiet, args.system.clone());
     let prepared = spec_of(args).and_then(|(spec, why)| {
@@ -22,7 +21,7 @@ pub fn test(args: TestArgs, more: MoreTestArgs) -> Exit {
         let explain = |_: &HarnessError| {
             why.iter().for_each(|why| terminal::warn(&format!("--on auto chose local: {why}")))
         };
-        Ok((Test::from(more.added_to(spec)).prepare().inspect_err(explain)?, why))
+        Ok((Test::from(spec).prepare().inspect_err(explain)?, why))
     });
     match prepared {
         Err(error) => github::fail(&system, &error, Exit::Usage),
@@ -38,10 +37,10 @@ pub fn test(args: TestArgs, more: MoreTestArgs) -> Exit {
 /// # Errors
 /// If they are invalid.
 pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessError> {
-    let (on, why) = target_options::resolve_for(args.on, &args.system)?;
-    let (args, warnings) = target_options::without_ignored_options(TestArgs { on, ..args });
+    let (args, why) = args.resolved()?;
+    let (args, warnings) = without_effect::without_ignored_options(args);
     warnings.iter().for_each(|warning| terminal::warn(warning));
-    target_options::warn_without_effect(&args);
+    without_effect::warn_without_effect(&args);
     Ok((args.spec()?, why))
 }
 

@@ -1,7 +1,6 @@
 //! `tribunal up` and `tribunal fault`: a cluster that gets its faults by hand.
 
-use super::args::TestArgs;
-use super::args::mapping::{FaultArgs, MoreTestArgs};
+use super::args::{FaultArgs, TestArgs};
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
@@ -13,22 +12,24 @@ use cluster::HarnessError;
 use serde_json::json;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use systems::NodeVariables;
 use systems::internal::SystemSpec;
 
 /// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
 /// has failed, and never `Exit::Valid` if it was cut off.
-pub fn up(args: TestArgs, more: MoreTestArgs) -> Exit {
+pub fn up(mut args: TestArgs) -> Exit {
     terminal::start_logging();
-    let (mut test, why) = match prepare(args, more.late_answers) {
+
+    // Here the command is no suite of the test: it runs beside the cluster.
+    let command = std::mem::take(&mut args.command);
+    let (mut test, why) = match prepare(args) {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
     terminal::print(&text::banner(&test.test_file(), why.as_deref(), &test.run_directory.path));
 
     let session = match signals::stop_flag_at_terminal() {
-        Ok(stop) => Session { command: more.command, stop, ..Session::default() },
+        Ok(stop) => Session { command, stop, ..Session::default() },
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
     test.session = Some(session.clone());
@@ -56,13 +57,10 @@ fn exit_of_command(session: &Session) -> Exit {
     }
 }
 
-fn prepare(
-    args: TestArgs,
-    late_answers: Option<Duration>,
-) -> Result<(PreparedTest, Option<String>), HarnessError> {
+fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
     let (spec, why) = test::spec_of(args)?;
     let refused = |why| Err(HarnessError::new("give faults by hand", why));
-    if spec.faults != Faults::Default || spec.swarm {
+    if spec.faults != Faults::Default || spec.swarm || spec.disk_model.is_some() {
         return refused("`up` takes its faults from `tribunal fault`; for planned ones, use `tribunal test`");
     }
     if spec.on.is_deterministic()
@@ -75,7 +73,7 @@ fn prepare(
     let faults = Faults::Plan(Input::Value(nemesis::Plan::default()));
     // Also in CI, the cluster stays for as long as the user's command needs it.
     let fail_fast = spec.fail_fast.or(Some(false));
-    Ok((Test::from(TestSpec { workload, faults, fail_fast, late_answers, ..spec }).prepare()?, why))
+    Ok((Test::from(TestSpec { workload, faults, fail_fast, ..spec }).prepare()?, why))
 }
 
 /// Prints the addresses. A line of progress would be in the way of the user's command.

@@ -4,10 +4,8 @@
 use super::trust::{self, Consent};
 use crate::backends::Disks;
 use crate::check::analyze;
-use crate::spec::passwords::SSH_PASSWORD_VARIABLE;
+use crate::spec::TestSpec;
 use crate::spec::syntax::Syntax;
-use crate::spec::target::STATIC_BINARY_VARIABLE;
-use crate::spec::{Secret, Target, TestSpec};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
@@ -16,8 +14,8 @@ use cluster::HarnessError;
 use history::{FaultKind, History};
 use linux::disk::internal::DiskModel;
 use serde_json::Value;
-use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::fs;
+use std::path::Path;
 use tempfile::TempDir;
 
 /// A recorded run that was opened to be repeated.
@@ -120,12 +118,8 @@ pub fn on_this_machine(mut spec: TestSpec, run: &Path) -> TestSpec {
     if portable::is_path(&spec.system) && !Path::new(&spec.system).exists() && definition.exists() {
         spec.system = definition.display().to_string();
     }
-    let program = env::var_os(STATIC_BINARY_VARIABLE).map(PathBuf::from);
-    if let Target::Ssh(hosts) = &mut spec.on {
-        hosts.password = hosts.password.take().or(env::var(SSH_PASSWORD_VARIABLE).ok().map(Secret::new));
-        hosts.program = hosts.program.take().or(program);
-    } else if let Some(engine) = spec.on.engine() {
-        engine.program = engine.program.take().or(program);
+    if let Some(backend) = spec.on.options_mut() {
+        backend.complete_from_environment();
     }
     spec
 }

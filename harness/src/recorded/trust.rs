@@ -1,10 +1,8 @@
 //! Decides whether the programs that a recorded run or sweep names may be started.
 
-use crate::spec::target::STATIC_BINARY_VARIABLE;
-use crate::spec::{Setting, Target, TestSpec, VmOptions, command, passwords};
+use crate::spec::{Setting, TestSpec, command, passwords};
 use crate::store::portable::{self, is_path};
 use cluster::HarnessError;
-use std::env;
 use std::fmt::Write as _;
 use std::path::Path;
 use systems::internal::{Description, SystemSpec};
@@ -37,21 +35,13 @@ impl ConsentRequest<'_> {
 /// what is part of Tribunal.
 fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
     let mut spec = spec.clone();
-    let engine = spec.on.engine().cloned().unwrap_or_default();
-    // The environment belongs to this machine.
-    let chooses_binary =
-        engine.program.is_some_and(|file| Some(file.into()) != env::var_os(STATIC_BINARY_VARIABLE));
     let arguments = [
         (!spec.command.is_empty(), "a command"),
         (!spec.set.iter().all(|setting| is_inert(setting, &spec.system)), "--set"),
         (!spec.client_option.iter().all(|option| is_inert(option, &spec.system)), "--client-option"),
-        (matches!(spec.on, Target::Vm(VmOptions { kernel: Some(_), .. })), "--kernel"),
-        (matches!(spec.on, Target::Docker(_) | Target::Ssh(_)), "containers or hosts"),
-        (engine.command != "docker", "--docker-command"),
-        (chooses_binary, "--static-binary"),
-        (engine.image.is_some(), "--image"),
     ];
-    let used = arguments.into_iter().find(|(is_used, _)| *is_used).map(|(_, name)| name.to_owned());
+    let used = arguments.into_iter().find(|(is_used, _)| *is_used).map(|(_, name)| name);
+    let used = used.or(spec.on.backend().needs_trust()).map(str::to_owned);
     let outside = spec.files().into_iter().find(|(file, name)| **file != run.join(name) || file.is_symlink());
     let outside = outside.map(|(file, _)| format!("the file {}", file.display()));
     used.or(outside).or_else(|| is_path(&spec.system).then(|| format!("the definition {}", spec.system)))

@@ -3,18 +3,18 @@
 use super::Test;
 use super::branch_points::BranchPoints;
 use super::by_hand::ByHand;
-use super::deployment::Deployment;
 use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
+use crate::backends::Deployed;
+use crate::backends::nodes::maelstrom_programs;
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, PlannedFaults};
-use crate::spec::protocol_settings::ProtocolSettings;
 use crate::spec::rules::{Check, Rules};
-use crate::spec::{Faults, Operations, SimOptions, Target, TestSpec, passwords, programs, setup, swarm};
+use crate::spec::{Faults, Operations, TestSpec, passwords, programs, setup, swarm};
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::{Budget, Report, Verdict};
@@ -26,7 +26,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
-use systems::drivers::RunFacts;
 use systems::internal::SystemSpec;
 use workloads::own::{self, NONE};
 use workloads::{Settings, Workload};
@@ -40,7 +39,7 @@ pub struct Assembly {
     pub system: SystemSpec,
     pub seed: u64,
     pub nodes: u16,
-    spares: u16,
+    pub spares: u16,
     pub concurrency: u32,
     pub bug: Option<Bug>,
     pub workload: Workload,
@@ -49,12 +48,6 @@ pub struct Assembly {
     /// The checks of the definition that apply to the workload.
     pub checks: Vec<Check>,
     pub application: ApplicationFacts,
-}
-
-/// A cluster that has not started, and the faults that it will get.
-pub struct Deployed {
-    pub cluster: Box<dyn Cluster>,
-    pub faults: PlannedFaults,
 }
 
 /// Where a run records its events, and who follows it.
@@ -110,24 +103,31 @@ impl Assembly {
     pub fn new(mut test: Test) -> Result<Assembly, HarnessError> {
         let own = test.protocol.map(|(info, _)| SystemSpec::Protocol(info));
         let system = own.clone().map_or_else(|| setup::system(&test.spec), Ok)?;
+        if let Some(own) = &own {
+            test.spec.on.backend().refuse(own)?;
+        }
         test.spec.refuse_without_effect()?;
+
         test.spec.command = passwords::reveal_in_command(&test.spec.command)
             .map_err(|why| HarnessError::new("use a password", why))?;
-        if let Target::Docker(engine) = &mut test.spec.on {
-            engine.list_containers()?;
+        if let Some(backend) = test.spec.on.options_mut() {
+            backend.look_up()?;
         }
         test.spec.nodes = setup::given_nodes(&test.spec, &system)?;
+
         let list = if let Faults::List(list) = &test.spec.faults { Some(list.clone()) } else { None };
         let given = results::variant(list, test.spec.seed.map(|seed| seed.to_string()));
         let seed = test.spec.seed.unwrap_or_else(random_seed);
         let (spec, rng) = (swarm::draw(test.spec, &system, seed), Rng::new(seed));
         // It may have drawn settings of the definition.
         let system = if spec.swarm && own.is_none() { setup::system(&spec)? } else { system };
+
         let nodes = faults::number_of_nodes(&spec, &rng);
         setup::check_numbers(&spec, nodes)?;
         let concurrency = setup::concurrency(spec.concurrency(), nodes)?;
         setup::check_retry(&spec, &system)?;
         let bug = spec.bug.as_deref().map(|name| setup::bug(name, system.name())).transpose()?;
+
         let (workload, level) = match &test.workload {
             Some(make) => (make(&setup::settings(&spec, &system), rng.split("workload")), None),
             None => {
@@ -141,11 +141,12 @@ impl Assembly {
             }
             None => workload,
         };
+
         let rules = Rules::of_system(&system).unwrap_or_default();
         let own = rules.workload(workload.name).map(|(_, own)| own.names());
         let mut checks = rules.checks_of(&spec, workload.name);
         checks.retain(|check| test.only_check.as_ref().is_none_or(|name| *name == check.name));
-        let options = programs::definition(&system).map(programs::options).transpose()?;
+        let options = programs::definition(&system).map(maelstrom_programs::options).transpose()?;
         let names =
             options.as_ref().map_or_else(|| Ok(system.application().roles.names()), |it| it.names(nodes));
         let application = ApplicationFacts {
@@ -160,6 +161,7 @@ impl Assembly {
                 .or_else(|| (workload.name == NONE).then(Vec::new))
                 .filter(|_| test.workload.is_none()),
         };
+
         test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
         Ok(Assembly {
             test,
@@ -177,38 +179,18 @@ impl Assembly {
         })
     }
 
-    /// Creates the cluster, with its files in `home`, and plans the faults.
+    /// Creates what runs the nodes, and plans the faults. `run` is the run directory, unless the test runs without files.
     ///
     /// # Errors
     /// If the target cannot be used, or does not support a fault or a call.
-    pub fn deploy(&self, home: &Path) -> Result<Deployed, HarnessError> {
+    pub fn deploy(&self, run: Option<&Path>) -> Result<(Deployed, PlannedFaults), HarnessError> {
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed));
-        if let Target::Vm(machine) = &spec.on {
-            machine.engine.for_system(&self.system, false)?;
-        }
-        let deployment = Deployment {
-            bug: self.bug,
-            retry: spec.retry,
-            settings: ProtocolSettings::of(spec, &self.system)?,
-            steady: spec.operations.is_some(),
-            rng: rng.split("cluster"),
-            lossy_disks: faults::needs_lossy_disks(spec),
-            disk_model: spec.disk_model,
-            clock_faults: faults::may_change_clocks(spec),
-            thread_delays: spec.delay_threads.then_some(spec.time_limit),
-            simulator: self.test.protocol.map(|(_, simulator)| simulator),
-            client: self.test.client.clone().map(|connect| (connect, self.workload.calls.clone())),
-            run: RunFacts { workload: Some(self.workload.name.to_owned()), seed: Some(self.seed) },
-            ..Deployment::new(spec.on.clone(), self.system.clone(), self.nodes, self.spares, home.to_owned())
-        };
-        let cluster = match programs::definition(&self.system).filter(|_| deployment.client.is_none()) {
-            Some(definition) => super::programs::cluster(self, definition, home)?,
-            None => deployment.prepare()?,
-        };
-        let abilities = deployment.abilities(cluster.as_ref());
+        let deployed = spec.on.backend().deploy(&self.request(run)?)?;
+
+        let abilities = deployed.abilities();
         let faults = PlannedFaults::new(spec, &self.system, self.nodes, &abilities, &rng)?;
         setup::check_calls(&self.workload, &self.system, &abilities)?;
-        Ok(Deployed { cluster, faults })
+        Ok((deployed, faults))
     }
 
     /// Returns the description that repeats the run: also its faults are no longer left to the seed.
@@ -226,25 +208,14 @@ impl Assembly {
         }
     }
 
-    /// Starts the nodes. The caller stops them, also after an error.
-    ///
-    /// # Errors
-    /// If they do not start, or have data of an earlier run.
-    pub fn start(&self, cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
-        if let Some(read) = self.workload.first_read() {
-            cluster.require_empty(read);
-        }
-        cluster.expect_clients(if self.workload.name == NONE { 0 } else { self.concurrency });
-        cluster.start()
-    }
-
     /// Runs all phases on a cluster that has started.
     ///
     /// # Errors
     /// If the history or the plan cannot be written.
     pub fn execute(
         &mut self,
-        Deployed { cluster, faults }: &mut Deployed,
+        cluster: &mut dyn Cluster,
+        faults: &mut PlannedFaults,
         recording: Recording<'_>,
         stop: &AtomicBool,
     ) -> Result<EndReason, HarnessError> {
@@ -261,7 +232,7 @@ impl Assembly {
         } = recording;
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
         // Virtual time costs next to nothing.
-        let patience = if spec.on.is_sim() { 10 } else { 1 };
+        let patience = if spec.on.properties().is_simulated { 10 } else { 1 };
         let start_seconds =
             if let SystemSpec::Defined(it) = &self.system { it.cluster.start_seconds } else { None };
         let config = RunConfig {
@@ -287,8 +258,7 @@ impl Assembly {
         let extend = |specs| Extension::new(specs, self.system.reports_leader(), rng.split("extension"));
         let mut extension = faults.extensible.clone().map(extend);
         let plan = std::mem::take(&mut faults.plan);
-        let mut run =
-            Run::new(cluster.as_mut(), &mut self.workload, plan, config, sink, on_progress, stop, rng)?;
+        let mut run = Run::new(cluster, &mut self.workload, plan, config, sink, on_progress, stop, rng)?;
         if let Some(stop_main) = stop_main {
             run = run.stop_main_on(stop_main);
         }
@@ -320,7 +290,7 @@ impl Assembly {
             expect: self.level.clone(),
             nemesis: if faults.optional { Vec::new() } else { faults.kinds.clone() },
             check_coverage: true,
-            check_invariants: matches!(self.test.spec.on, Target::Sim(SimOptions { black_box: false, .. })),
+            check_invariants: self.test.spec.on.properties().checks_invariants,
         }
     }
 
@@ -350,10 +320,11 @@ impl Assembly {
         Reach::of(history, &setting)
     }
 
-    /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems.
-    pub fn check_limits(&self, history: &History, cluster: &dyn Cluster) -> Option<Report> {
-        let options = programs::options(programs::definition(&self.system)?).ok()?;
-        Some(limits::report(&options.limits, history, cluster.count_messages()?))
+    /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems. `messages` is
+    /// what [`Cluster::count_messages`] returned.
+    pub fn check_limits(&self, history: &History, messages: Option<u64>) -> Option<Report> {
+        let options = maelstrom_programs::options(programs::definition(&self.system)?).ok()?;
+        Some(limits::report(&options.limits, history, messages?))
     }
 
     /// Runs and checks the test in memory.
@@ -361,13 +332,16 @@ impl Assembly {
     /// # Errors
     /// If its target is not the simulator, or the run does not begin.
     pub fn simulate(mut self, stop: &AtomicBool) -> Result<Simulated, HarnessError> {
-        if !self.test.spec.on.is_sim() {
+        if !self.test.spec.on.properties().runs_without_files {
             let why = format!("its target is {}, not the simulator", self.test.spec.on.name());
             return Err(HarnessError::new("run the test without files", why));
         }
-        let (mut deployed, mut history) = (self.deploy(Path::new(""))?, History::new());
-        self.start(deployed.cluster.as_mut())?;
-        let mut observer = Observer::of_leaders();
+
+        let (deployed, mut faults) = self.deploy(None)?;
+        let mut cluster = deployed.into_cluster()?;
+        cluster.start()?;
+
+        let (mut history, mut observer) = (History::new(), Observer::of_leaders());
         let recording = Recording {
             sink: Box::new(io::sink()),
             history: Some(&mut history),
@@ -379,15 +353,16 @@ impl Assembly {
             jobs: Arc::default(),
             by_hand: None,
         };
-        let end = self.execute(&mut deployed, recording, stop)?;
-        deployed.cluster.stop()?;
+        let end = self.execute(cluster.as_mut(), &mut faults, recording, stop)?;
+        cluster.stop()?;
+
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
-        let limits = Vec::from_iter(self.check_limits(&history, deployed.cluster.as_ref()));
-        let reports = [limits, self.check(&history, &deployed.faults)?].concat();
+        let limits = Vec::from_iter(self.check_limits(&history, cluster.count_messages()));
+        let reports = [limits, self.check(&history, &faults)?].concat();
         Ok(Simulated {
             verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
             reports,
-            reach: self.reach(&history, &deployed.faults, &observer.finish(Vec::new())),
+            reach: self.reach(&history, &faults, &observer.finish(Vec::new())),
             history,
             failure,
         })

@@ -2,7 +2,8 @@
 
 use super::PreparedTest;
 use super::assembly::Assembly;
-use crate::spec::{Faults, SimOptions, Target, TestSpec, command, passwords};
+use crate::backends::Disks;
+use crate::spec::{Faults, TestSpec, command, passwords};
 use crate::store::run_directory::{ApplicationFacts, Host, TestFile};
 use crate::store::seal;
 use std::path::Path;
@@ -13,7 +14,7 @@ impl PreparedTest {
     /// Returns the configuration of the run, as in `test.json`.
     pub(crate) fn test_file(&self) -> TestFile {
         let Assembly { test, system, workload, level, nodes, concurrency, seed, bug, .. } = &self.assembly;
-        let (spec, faults, run) = (&test.spec, &self.deployed.faults, &self.run_directory.path);
+        let (spec, faults, run) = (&test.spec, &self.faults, &self.run_directory.path);
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         // The original files may change or vanish; the copies stay with the run.
         let repeated = test.is_built_in().then(|| self.assembly.reproducible(faults).naming_copies(run));
@@ -27,7 +28,8 @@ impl PreparedTest {
             _ => (None, None),
         };
         let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
-        let cuts_power = !spec.on.is_sim() && faults.kinds.contains(&history::FaultKind::Crash);
+        let on = spec.on.properties();
+        let cuts_power = on.disks != Disks::Simulated && faults.kinds.contains(&history::FaultKind::Crash);
 
         TestFile {
             seal: Some(seal::seal_of_run(run, &reproduce, definition)),
@@ -70,7 +72,7 @@ impl PreparedTest {
             timeout_ms: millis(spec.timeout()),
             seed: *seed,
             bug: bug.map(|bug| bug.name().to_owned()),
-            black_box: matches!(spec.on, Target::Sim(SimOptions { black_box: true, .. })),
+            black_box: on.is_simulated && !on.checks_invariants,
             healing: !spec.no_heal,
             host: Host::here(),
             vm: None,

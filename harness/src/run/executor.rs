@@ -28,11 +28,9 @@ impl<'e> Executor<'e> {
     /// # Errors
     /// If the test is invalid, or the harness failed before there was anything to check.
     pub fn execute(&self, test: impl Into<Test>) -> Result<RunResult, HarnessError> {
-        let mut prepared = test.into().prepare()?;
+        let mut prepared = Test { measures_resources: self.measures_resources, ..test.into() }.prepare()?;
         prepared.becomes_latest = false;
-        if self.measures_resources {
-            prepared.deployed.cluster.measure_resources();
-        }
+
         match self.recorded {
             Some((recorded, is_exact)) => prepared.repeating(recorded, is_exact),
             None => prepared,
@@ -44,6 +42,6 @@ impl<'e> Executor<'e> {
     /// error or a panic: a run with files finds out why.
     pub fn preview(&self, test: &Test) -> Option<Simulated> {
         let simulate = || catch_unwind(AssertUnwindSafe(|| test.simulate(self.stop))).ok()?.ok();
-        test.spec.on.is_sim().then(simulate)?
+        test.spec.on.properties().runs_without_files.then(simulate)?
     }
 }

@@ -1,17 +1,18 @@
 //! Runs a test with a run directory.
 
-use super::assembly::{Assembly, Deployed, Recording};
+use super::assembly::{Assembly, Recording};
 use super::by_hand::{ByHand, Session};
 use super::main_loop::EndReason;
 use super::masked::{MaskedReporter, mask_reports};
 use super::online_check::OnlineCheck;
 use super::warden::IdleWarden;
 use super::{Reporter, RunResult, Test};
+use crate::backends::Deployed;
 use crate::check::analyze::{self, Analysis};
 use crate::check::rules::{self, live::LiveChecks};
 use crate::check::tally::Tally;
 use crate::report::results;
-use crate::spec::faults::{self, NEMESIS_FILE};
+use crate::spec::faults::{self, NEMESIS_FILE, PlannedFaults};
 use crate::spec::secrets::Secrets;
 use crate::spec::{Faults, Input, TestSpec, operations};
 use crate::store::history_sink::HistorySink;
@@ -19,7 +20,7 @@ use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
 use crate::store::{masking, portable};
 use checkers::{Budget, Report, Verdict};
-use cluster::HarnessError;
+use cluster::{Cluster, HarnessError};
 use history::naming::with_nodes;
 use history::{FaultKind, History, Time, jsonl};
 use live::warden::Warden;
@@ -28,7 +29,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use systems::internal::SystemSpec;
-use vm::VirtualMachine;
 
 /// A run whose history is not yet checked.
 pub(super) struct UncheckedRun {
@@ -43,7 +43,11 @@ pub(super) struct UncheckedRun {
 /// A test that is ready to run: it is validated, its cluster is prepared, and its run directory exists.
 pub struct PreparedTest {
     pub(super) assembly: Assembly,
-    pub(super) deployed: Deployed,
+    /// What runs the nodes, until the run begins.
+    deployed: Option<Deployed>,
+    pub(super) faults: PlannedFaults,
+    /// How many messages the nodes have sent, if a test may limit that.
+    sent_messages: Option<u64>,
     /// Cleans up if this process is killed. Declared after the cluster, so that after a panic the cluster is dropped
     /// first.
     warden: Option<Warden>,
@@ -82,8 +86,18 @@ impl PreparedTest {
         let secrets = Secrets::of(spec, &assembly.system);
         secrets.hide_in_log_lines();
         let idle_warden = IdleWarden::before_probes(&spec.on, &run_directory.path, &secrets);
+
+        let (deployed, faults) =
+            assembly.deploy(Some(&run_directory.path)).map_err(|error| secrets.masked_error(error))?;
+        let sent_messages = match &deployed {
+            Deployed::Cluster(cluster) => cluster.count_messages(),
+            Deployed::Enclosure(_) => None,
+        };
+
         Ok(PreparedTest {
-            deployed: assembly.deploy(&run_directory.path).map_err(|error| secrets.masked_error(error))?,
+            deployed: Some(deployed),
+            faults,
+            sent_messages,
             secrets,
             assembly,
             warden: None,
@@ -107,11 +121,16 @@ impl PreparedTest {
         &self.assembly.test.spec
     }
 
+    /// Takes what runs the nodes. Only methods that consume the test call this, once.
+    pub(super) fn take_deployed(&mut self) -> Deployed {
+        self.deployed.take().expect("a test runs only once")
+    }
+
     /// Makes the run treat faults without effect as the recorded run did. If it `is_exact`, it fails if its virtual machine
     /// differs from the recorded one.
     #[must_use]
     pub(crate) fn repeating(mut self, recorded: &TestFile, is_exact: bool) -> PreparedTest {
-        let faults = &mut self.deployed.faults;
+        let faults = &mut self.faults;
         faults.extensible.take_if(|_| !recorded.extensible);
         faults.optional = recorded.nemesis_optional;
         faults.left_out.clone_from(&recorded.left_out);
@@ -138,8 +157,10 @@ impl PreparedTest {
         let reporter = &mut MaskedReporter { reporter, secrets: &secrets };
         secrets.warning().iter().for_each(|warning| reporter.warning(warning));
 
-        let machine = self.spec().on.is_vm().then(|| self.machine(reporter, stop)).transpose();
-        let recorded = machine.and_then(|machine| self.record(machine.as_ref(), reporter, stop));
+        let recorded = match self.take_deployed() {
+            Deployed::Cluster(cluster) => self.record(cluster, reporter, stop),
+            Deployed::Enclosure(enclosure) => self.record_enclosed(enclosure.as_ref(), reporter, stop),
+        };
         let result = recorded.and_then(|run| self.check(run, reporter, stop));
 
         result.map_err(|error| {
@@ -160,7 +181,7 @@ impl PreparedTest {
     /// Stores the history that an interrupted simulation of this test has recorded in memory, and checks it.
     pub(crate) fn adopt(mut self, history: &History) -> Result<RunResult, HarnessError> {
         let file = self.test_file();
-        let sink = self.run_directory.create_files(&file, &self.deployed.faults.plan)?;
+        let sink = self.run_directory.create_files(&file, &self.faults.plan)?;
         self.copy_inputs()?;
         let written = jsonl::Writer::new(sink).and_then(|mut writer| {
             history
@@ -204,12 +225,9 @@ impl PreparedTest {
         }
 
         let analysis = with_nodes(&file.application.nodes, || {
-            let reports = [
-                own,
-                self.assembly.check(&history, &self.deployed.faults)?,
-                rules::of_faults(&file, &history),
-            ]
-            .concat();
+            let reports =
+                [own, self.assembly.check(&history, &self.faults)?, rules::of_faults(&file, &history)]
+                    .concat();
             Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
         })?;
         if let (Some(early_violation), true) = (&self.early_violation, analysis.verdict != Verdict::Invalid) {
@@ -219,10 +237,7 @@ impl PreparedTest {
             ));
         }
         Ok(RunResult {
-            test: Test {
-                spec: self.assembly.reproducible(&self.deployed.faults),
-                ..self.assembly.test.clone()
-            },
+            test: Test { spec: self.assembly.reproducible(&self.faults), ..self.assembly.test.clone() },
             remark: (complete && self.early_violation.is_none())
                 .then(|| self.too_slow(analysis.tally.calls))
                 .flatten(),
@@ -231,7 +246,7 @@ impl PreparedTest {
                 .or(self.store_error.take())
                 .or(stopped.err())
                 .map(|error| self.secrets.masked_error(error)),
-            reach: self.assembly.reach(&history, &self.deployed.faults, &self.observations),
+            reach: self.assembly.reach(&history, &self.faults, &self.observations),
             observations: std::mem::take(&mut self.observations),
             run_directory: self.run_directory.clone(),
             analysis,
@@ -284,7 +299,7 @@ impl PreparedTest {
 
     /// Runs the checks of the definition that do not need the system. Returns the reports of all.
     fn check_rules(&self, history: &History, stop: &AtomicBool) -> Vec<Report> {
-        if let Some(limits) = self.assembly.check_limits(history, self.deployed.cluster.as_ref()) {
+        if let Some(limits) = self.assembly.check_limits(history, self.sent_messages) {
             return vec![limits];
         }
         let (SystemSpec::Defined(definition), checks @ [_, ..]) =
@@ -303,11 +318,11 @@ impl PreparedTest {
     /// Tries and starts the checks that need the running system. They set `violated` at a violation.
     fn start_checks(
         &self,
+        cluster: &dyn Cluster,
         violated: &Arc<AtomicBool>,
         stop: &AtomicBool,
     ) -> Result<LiveChecks, HarnessError> {
         let SystemSpec::Defined(definition) = &self.assembly.system else { return Ok(LiveChecks::default()) };
-        let cluster = self.deployed.cluster.as_ref();
         LiveChecks::start(
             &self.assembly.checks,
             definition,
@@ -321,6 +336,7 @@ impl PreparedTest {
     fn finish_checks(
         &mut self,
         checks: LiveChecks,
+        cluster: &dyn Cluster,
         end: &EndReason,
         stop: &AtomicBool,
     ) -> Result<bool, HarnessError> {
@@ -332,7 +348,7 @@ impl PreparedTest {
             EndReason::Complete => self.spec().no_heal.then_some("--no-heal left the faults in force"),
             _ => Some("the run ended early"),
         };
-        let finish = || checks.finish(&history, obstacle, self.deployed.cluster.as_ref(), stop);
+        let finish = || checks.finish(&history, obstacle, cluster, stop);
         let reports = with_nodes(&self.assembly.application.nodes, finish);
 
         let is_violated = reports.iter().any(|report| report.verdict == Verdict::Invalid);
@@ -342,45 +358,55 @@ impl PreparedTest {
         Ok(is_violated)
     }
 
-    /// Runs the test, in this machine if there is one, and records its history.
+    /// Runs the test on a cluster that has not started, and records its history.
     pub(super) fn record(
         &mut self,
-        machine: Option<&VirtualMachine>,
+        mut cluster: Box<dyn Cluster>,
         reporter: &mut dyn Reporter,
         stop: &AtomicBool,
     ) -> Result<UncheckedRun, HarnessError> {
-        let file = TestFile { vm: machine.map(|machine| machine.identity.clone()), ..self.test_file() };
-        let sink = HistorySink::new(self.run_directory.create_files(&file, &self.deployed.faults.plan)?);
+        let file = self.test_file();
+        let sink = self.begin(&file)?;
+        let end = self.run_workload(cluster.as_mut(), sink, reporter, stop);
+
+        let ended = self.session.as_ref().map_or(Ok(()), Session::end_processes);
+        let stopped = cluster.stop().and(ended);
+        self.sent_messages = cluster.count_messages();
+        match &stopped {
+            Ok(()) => self.release_warden(),
+            Err(error) => reporter.warning(&format!("{error}\n  This does not affect the verdict.")),
+        }
+
+        let file = if self.session.is_some() && end.is_ok() { self.record_session()? } else { file };
+        Ok(UncheckedRun { file, end, stopped })
+    }
+
+    /// Writes the first files of the run, and puts the warden in charge. Returns where the events go.
+    pub(super) fn begin(&mut self, file: &TestFile) -> Result<HistorySink, HarnessError> {
+        let sink = HistorySink::new(self.run_directory.create_files(file, &self.faults.plan)?);
         self.sink = Some(sink.clone());
         self.copy_inputs()?;
+
         let spec = &self.assembly.test.spec;
-        let presses = self.deployed.faults.kinds.contains(&FaultKind::Pressure);
+        let presses = self.faults.kinds.contains(&FaultKind::Pressure);
         self.warden = self.idle_warden.activate(
             &spec.on,
             faults::needs_lossy_disks(spec),
             presses,
             &self.run_directory.path,
         )?;
-        let end = match machine {
-            Some(machine) => self.run_machine(machine, reporter, stop),
-            None => self.run_workload(sink, reporter, stop),
-        };
-        let ended = self.session.as_ref().map_or(Ok(()), Session::end_processes);
-        let stopped = self.deployed.cluster.stop().and(ended);
-        if stopped.is_ok()
-            && let Some(warden) = self.warden.take()
-        {
-            // If this process is killed before it has masked the secrets, the warden does.
-            match self.secrets.is_empty() {
-                true => warden.stop(),
-                false => self.idle_warden = IdleWarden::of(warden),
-            }
+        Ok(sink)
+    }
+
+    /// Tells the warden that nothing is left to clean up.
+    pub(super) fn release_warden(&mut self) {
+        let Some(warden) = self.warden.take() else { return };
+
+        // If this process is killed before it has masked the secrets, the warden does.
+        match self.secrets.is_empty() {
+            true => warden.stop(),
+            false => self.idle_warden = IdleWarden::of(warden),
         }
-        if let Err(error) = &stopped {
-            reporter.warning(&format!("{error}\n  This does not affect the verdict."));
-        }
-        let file = if self.session.is_some() && end.is_ok() { self.record_session()? } else { file };
-        Ok(UncheckedRun { file, end, stopped })
     }
 
     /// Stores the faults that were given by hand as the plan of the run, and the time that it took. Returns its new description.
@@ -431,29 +457,32 @@ impl PreparedTest {
     /// Starts the cluster and runs the test. The caller stops the cluster, also after an error.
     fn run_workload(
         &mut self,
+        cluster: &mut dyn Cluster,
         sink: HistorySink,
         reporter: &mut dyn Reporter,
         stop: &AtomicBool,
     ) -> Result<EndReason, HarnessError> {
         reporter.progress(Time::ZERO, &Tally::default());
-        self.deployed.cluster.record_messages();
-        self.assembly.start(self.deployed.cluster.as_mut()).inspect_err(|_| reporter.status(""))?;
+        cluster.start().inspect_err(|_| reporter.status(""))?;
+
         let (online_check, planned_stop) = (self.online_check(reporter), self.planned_stop);
         let stop_main = online_check.as_ref().map(|check| Arc::clone(&check.violation_found));
         // A suite is not repeated after it has failed, so further faults would meet nothing.
         let has_only_suites = self.assembly.workload.name == workloads::own::NONE && self.session.is_none();
         let stop_main = stop_main.or_else(|| has_only_suites.then(Arc::default));
         let checks = self
-            .start_checks(&stop_main.clone().unwrap_or_default(), stop)
+            .start_checks(cluster, &stop_main.clone().unwrap_or_default(), stop)
             .inspect_err(|_| reporter.status(""))?;
+
         self.link_latest(reporter);
         let by_hand = self.session.clone().map(|session| {
-            let (test, cluster) = ((self.spec(), &self.assembly.system), self.deployed.cluster.as_ref());
+            let test = (self.spec(), &self.assembly.system);
             ByHand::start(session, test, cluster, &self.run_directory.path, |it, at| {
                 reporter.nodes(&it.nodes, at.as_deref())
             })
         });
-        let mut observer = Observer::of(&self.run_directory.path, !self.spec().on.is_sim());
+
+        let mut observer = Observer::of(&self.run_directory.path, !self.spec().on.properties().is_simulated);
         let recording = Recording {
             sink: Box::new(sink),
             history: None,
@@ -470,20 +499,23 @@ impl PreparedTest {
             jobs: checks.jobs(),
             by_hand: by_hand.transpose()?,
         };
-        let end = self.assembly.execute(&mut self.deployed, recording, stop);
+        let end = self.assembly.execute(cluster, &mut self.faults, recording, stop);
         reporter.status("");
+
         // The checks may have seen a violation before the error.
         let end = end.unwrap_or_else(EndReason::Failed);
-        self.deployed.cluster.remarks().iter().for_each(|remark| reporter.warning(remark));
-        self.observations = observer.finish(self.deployed.cluster.take_messages());
-        self.observations.epoch_ns = self.deployed.cluster.log_epoch_ns().or(self.observations.epoch_ns);
+        cluster.remarks().iter().for_each(|remark| reporter.warning(remark));
+        self.observations = observer.finish(cluster.take_messages());
+        self.observations.epoch_ns = cluster.log_epoch_ns().or(self.observations.epoch_ns);
+
         let is_stopped = stop_main.is_some_and(|flag| flag.load(Ordering::Relaxed));
         self.early_violation = online_check.and_then(OnlineCheck::finish);
         // A check also ends the main phase with a failure that is no violation, such as one before any fault.
-        let is_violated = self.finish_checks(checks, &end, stop)?;
+        let is_violated = self.finish_checks(checks, cluster, &end, stop)?;
         if is_stopped && is_violated {
             self.early_violation.get_or_insert_with(|| "a check is violated".to_owned());
         }
+
         if let Some(early_violation) = &self.early_violation {
             reporter.warning(&format!(
                 "main phase ended early, the verdict is already certain to be invalid: {early_violation}"
@@ -503,10 +535,10 @@ impl PreparedTest {
     /// Starts the check that can end the run early. The simulator does without: it is faster than the check, and must
     /// repeat exactly.
     fn online_check(&self, reporter: &mut dyn Reporter) -> Option<OnlineCheck> {
-        if !self.spec().fail_fast.unwrap_or_else(in_ci) || self.spec().on.is_sim() {
+        if !self.spec().fail_fast.unwrap_or_else(in_ci) || self.spec().on.properties().is_simulated {
             return None;
         }
-        let workload = self.assembly.checked_workload(&self.deployed.faults).ok()?;
+        let workload = self.assembly.checked_workload(&self.faults).ok()?;
         let warn = |error| {
             reporter.warning(&format!("--fail-fast has no effect: cannot check during the run: {error}"))
         };

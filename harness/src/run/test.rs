@@ -1,9 +1,9 @@
 //! A test as a value: its description, and the parts that a program in Rust supplies.
 
 use super::assembly::{Assembly, Simulated};
-use super::deployment::{self, Simulator};
-use super::own_client::{self, Connect};
 use super::{PreparedTest, Reporter, RunResult, Silent};
+use crate::backends::nodes::own_client::{self, Connect};
+use crate::backends::sim::{self, Simulator};
 use crate::spec::{Faults, Target, TestSpec};
 use cluster::HarnessError;
 use history::{Call, Outcome, Rng};
@@ -30,11 +30,20 @@ pub struct Test {
     pub(super) client: Option<Connect>,
     /// The only check of the definition that is run; `None` for all.
     pub(super) only_check: Option<String>,
+    /// Whether runs measure how much the nodes send to each other and how often they sync files to disk.
+    pub(super) measures_resources: bool,
 }
 
 impl From<TestSpec> for Test {
     fn from(spec: TestSpec) -> Test {
-        Test { spec, protocol: None, workload: None, client: None, only_check: None }
+        Test {
+            spec,
+            protocol: None,
+            workload: None,
+            client: None,
+            only_check: None,
+            measures_resources: false,
+        }
     }
 }
 
@@ -46,7 +55,7 @@ impl Test {
 
     /// Creates a test of a protocol of your own in the simulator.
     pub fn of_protocol<P: Protocol>() -> Test {
-        let protocol: (_, Simulator) = (const { &P::INFO }, deployment::simulate::<P>);
+        let protocol: (_, Simulator) = (const { &P::INFO }, sim::simulate::<P>);
         Test { protocol: Some(protocol), ..Test::new(P::INFO.name).on(Target::sim()) }
     }
 

@@ -1,9 +1,9 @@
 //! Runs a whole test in memory, without files or terminal. For tests and benchmarks.
 
+use crate::backends::SPARES;
 use crate::check::analyze::{Analysis, CheckSpec, DEFAULT_MEMORY_LIMIT, analyze_history};
 use crate::run::{Run, RunConfig, RunSummary};
 use crate::spec::faults::tolerated_faults;
-use crate::spec::target::SPARES;
 use cluster::{Abilities, Cluster, HarnessError};
 use history::{FaultKind, History, Rng, jsonl};
 use nemesis::{FaultSpec, NemesisSpec, Plan};

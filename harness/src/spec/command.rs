@@ -1,12 +1,8 @@
 //! Builds the command line that repeats a run.
 
-use super::target::REMOTE_DIR;
-use super::{
-    Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, EngineOptions, Faults, HostOptions, Input, Operations,
-    SimOptions, Target, TestSpec,
-};
-use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use super::{Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, Faults, Input, Operations, Target, TestSpec};
+use crate::backends::interface::Words;
+use std::path::Path;
 use std::time::Duration;
 
 /// Returns the arguments after `tribunal` that repeat a run: every option that differs from its default, except
@@ -73,10 +69,9 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--disk-model", *disk_model);
     words.if_some("--bug", bug.as_deref());
     words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
-    words.simulator(on);
     words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
     words.0.extend(fail_fast.map(|yes| format!("--fail-fast={yes}")));
-    words.target(on);
+    on.backend().add_words(&mut words);
     words.branches(branch);
     words.flag("--delay-threads", *delay_threads);
     words.unless("--store", store.display().to_string(), "store".to_owned());
@@ -97,28 +92,14 @@ pub fn quote_for_shell(words: &[String]) -> String {
     words.iter().map(|word| history::typed::shell_word(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// The words of a command line.
-struct Words(Vec<String>);
-
+// The kinds of values that only the options of a test have.
 impl Words {
     fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
         flags.into_iter().for_each(|(name, is_set)| self.flag(name, is_set));
     }
 
-    fn flag(&mut self, name: &str, shown: bool) {
-        self.0.extend(shown.then(|| name.to_owned()));
-    }
-
-    fn if_some(&mut self, name: &str, value: Option<impl Display>) {
-        self.0.extend(value.into_iter().flat_map(|value| [name.to_owned(), value.to_string()]));
-    }
-
     fn texts<const N: usize>(&mut self, texts: [(&str, &Option<String>); N]) {
         texts.into_iter().for_each(|(name, text)| self.if_some(name, text.as_deref()));
-    }
-
-    fn unless<T: Display + PartialEq>(&mut self, name: &str, value: T, usual: T) {
-        self.if_some(name, Some(value).filter(|value| *value != usual));
     }
 
     fn span(&mut self, name: &str, value: Option<Duration>, usual_ms: Option<u128>) {
@@ -131,10 +112,6 @@ impl Words {
         self.if_some(name, other.map(text));
     }
 
-    fn path(&mut self, name: &str, path: Option<&PathBuf>) {
-        self.if_some(name, path.map(|path| path.display()));
-    }
-
     fn files(&mut self, faults: &Faults, operations: Option<&Input<Operations>>) {
         if let Faults::Plan(plan) = faults {
             self.if_some("--plan", plan.file().map(Path::display));
@@ -145,64 +122,9 @@ impl Words {
         }
     }
 
-    fn simulator(&mut self, on: &Target) {
-        if let Target::Sim(SimOptions { black_box, snapshot_every }) = on {
-            self.if_some("--snapshot-every", *snapshot_every);
-            self.flag("--black-box", *black_box);
-        }
-    }
-
     fn branches(&mut self, branches: &[Branch]) {
         let branches: Vec<String> = branches.iter().map(Branch::to_string).collect();
         self.unless("--branch", branches.join(","), String::new());
-    }
-
-    fn target(&mut self, on: &Target) {
-        match on {
-            Target::Auto | Target::Sim(_) | Target::Local | Target::Netns => {}
-            Target::Vm(machine) => {
-                if machine.engine.image.is_some() {
-                    self.engine(&machine.engine);
-                }
-                self.path("--kernel", machine.kernel.as_ref());
-            }
-            Target::Docker(engine) => self.engine(engine),
-            Target::Ssh(hosts) => self.hosts(hosts),
-        }
-    }
-
-    fn engine(&mut self, EngineOptions { command, program, image, containers, compose }: &EngineOptions) {
-        self.unless("--docker-command", command.as_str(), "docker");
-        self.path("--static-binary", program.as_ref());
-        self.unless("--containers", containers.join(","), String::new());
-        self.path("--compose", compose.as_ref());
-        self.if_some("--image", image.as_deref());
-    }
-
-    fn hosts(&mut self, options: &HostOptions) {
-        let HostOptions {
-            hosts,
-            user,
-            port,
-            config,
-            key,
-            password: _,
-            known_hosts,
-            accept_new_hosts,
-            sudo,
-            remote_dir,
-            program,
-        } = options;
-        self.path("--static-binary", program.as_ref());
-        self.path("--hosts", hosts.as_ref());
-        self.if_some("--ssh-user", user.as_deref());
-        self.if_some("--ssh-port", *port);
-        self.path("--ssh-config", config.as_ref());
-        self.path("--key", key.as_ref());
-        self.path("--known-hosts", known_hosts.as_ref());
-        self.flag("--accept-new-hosts", *accept_new_hosts);
-        self.flag("--sudo", *sudo);
-        self.unless("--remote-dir", remote_dir.as_str(), REMOTE_DIR);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Compose files as systems: the definition that stands for one, and the target that it needs.
+//! Compose files as systems: the definition that stands for one.
 
 use super::{EngineOptions, Target};
 use cluster::HarnessError;
@@ -30,7 +30,7 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
     if !is_file(system) {
         return systems::internal::find(system);
     }
-    let engine = if let Target::Docker(engine) = on { engine.clone() } else { EngineOptions::default() };
+    let engine = on.backend().engine().cloned().unwrap_or_default();
     let outline = Outline::of(Path::new(system), &engine.command)?;
     let home = outline.files[0].parent().map(Path::to_owned);
     let definition = Description::parse(&outline.text(home.as_deref()), home);
@@ -50,31 +50,6 @@ pub fn announce(system: &SystemSpec) -> Result<(), HarnessError> {
     // The runs may use another engine, and report it if they cannot read the files.
     let Ok(file) = ComposeFile::read_all(&command, &files) else { return Ok(()) };
     file.isolated(&command).map(drop).map_err(|why| unreadable(&files[0], why))
-}
-
-/// Refuses a target that cannot run the Compose file of a system.
-///
-/// # Errors
-/// If the system has one, and the target is not a container engine, or the definition needs Tribunal's process beside each node.
-pub fn check_target(system: &SystemSpec, on: &Target) -> Result<(), HarnessError> {
-    let application = system.application();
-    let why = match on {
-        _ if application.compose.is_none() => return Ok(()),
-        Target::Docker(engine) if engine.image.is_some() => "its services name their images: remove --image",
-        Target::Docker(_) if application.has_assertions() => {
-            "the assertions of its services are not collected: remove that [[check]]"
-        }
-        Target::Docker(_)
-            if application.own.faults().keys().any(|name| application.own.reconfigures(name)) =>
-        {
-            "its services cannot get other settings or `restore`: use `restart_with = {}`, or describe them as [[process]]"
-        }
-        Target::Docker(_) => return Ok(()),
-        _ => {
-            "it needs --on docker; for other targets, describe its services as [[process]] (docs/reference/roles.md)"
-        }
-    };
-    Err(HarnessError::new(format!("run a Compose file on {}", on.name()), why))
 }
 
 fn unreadable(file: &Path, why: impl std::fmt::Display) -> HarnessError {

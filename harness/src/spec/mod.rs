@@ -15,15 +15,20 @@ pub(crate) mod setup;
 pub(crate) mod suggest;
 pub(crate) mod swarm;
 pub(crate) mod syntax;
-pub(crate) mod target;
+mod target;
 mod values;
 
+pub use crate::backends::Target;
+pub use crate::backends::docker::EngineOptions;
+pub use crate::backends::sim::SimOptions;
+pub use crate::backends::ssh::{HostOptions, Secret};
+pub use crate::backends::vm::VmOptions;
 pub use input::{Faults, Input};
 pub use operations::Operations;
-pub use passwords::{Secret, Setting};
-pub use target::{EngineOptions, HostOptions, SimOptions, Target, VmOptions};
+pub use passwords::Setting;
 pub use values::{Branch, TxnLength};
 
+use crate::backends::Disks;
 use cluster::HarnessError;
 use linux::disk::internal::DiskModel;
 use serde::{Deserialize, Serialize};
@@ -199,19 +204,30 @@ impl TestSpec {
 
     /// Refuses options that the run would ignore although they change what is tested.
     pub(crate) fn refuse_without_effect(&self) -> Result<(), HarnessError> {
-        let (on, branch) = (&self.on, &self.branch);
-        let has_threads = matches!(on, Target::Local | Target::Netns | Target::Vm(_));
+        let (on, branch) = (self.on.properties(), &self.branch);
         let refusals = [
-            (!branch.is_empty() && !on.is_deterministic(), "--branch", "it requires --on sim or --on vm"),
+            (!branch.is_empty() && !on.replays_exactly, "--branch", "it requires --on sim or --on vm"),
             (
-                !self.command.is_empty() && on.is_vm(),
+                !self.command.is_empty() && on.is_enclosed,
                 "a command after --",
                 "the machine has only what the definition names: write it there, as `suite` of a [[check]]",
             ),
-            (branch.len() > 1 && on.is_vm(), "--branch", "a run in a virtual machine can only branch once"),
+            (
+                branch.len() > 1 && on.is_enclosed,
+                "--branch",
+                "a run in a virtual machine can only branch once",
+            ),
             (!branch.is_sorted_by_key(|branch| branch.at), "--branch", "the times must be in order"),
-            (self.disk_model.is_some() && on.is_sim(), "--disk-model", "simulated nodes have no file system"),
-            (self.delay_threads && !has_threads, "--delay-threads", "it requires --on vm, netns or local"),
+            (
+                self.disk_model.is_some() && on.disks == Disks::Simulated,
+                "--disk-model",
+                "simulated nodes have no file system",
+            ),
+            (
+                self.delay_threads && !on.delays_threads,
+                "--delay-threads",
+                "it requires --on vm, netns or local",
+            ),
             (
                 self.faults.is_plan() && self.nemesis_interval.is_some(),
                 "--nemesis-interval",

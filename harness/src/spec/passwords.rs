@@ -1,15 +1,13 @@
 //! Hides passwords in command lines before they are stored or printed, and takes them from the environment when such a
 //! command line is used again.
 
-use super::{HostOptions, Target, TestSpec};
+use super::TestSpec;
+use crate::backends::interface::secret::{self, HIDDEN};
+use crate::backends::ssh::SSH_PASSWORD_VARIABLE;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize, Serializer};
-use std::env;
 use std::fmt::{self, Debug, Formatter};
 use std::ops::Range;
-
-/// The environment variable for `--password`.
-pub const SSH_PASSWORD_VARIABLE: &str = "TRIBUNAL_SSH_PASSWORD";
 
 /// How the environment variables for secrets in `--set`, in `--client-option` and in the command after `--` begin.
 const SETTING_PREFIX: &str = "TRIBUNAL_SET";
@@ -36,36 +34,6 @@ const SECRET_ENDINGS: &[&str] = &[
     "encryptionkey",
     "signingkey",
 ];
-
-/// Stands for a hidden password.
-const HIDDEN: &str = "…";
-
-/// The password of hosts. It is printed and serialised as `…`, which stands for the value of `TRIBUNAL_SSH_PASSWORD`.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
-pub struct Secret(String);
-
-impl Secret {
-    /// Wraps a password.
-    pub fn new(password: impl Into<String>) -> Secret {
-        Secret(password.into())
-    }
-
-    pub(crate) fn reveal(&self) -> Option<String> {
-        ssh_password(&self.0).ok()
-    }
-}
-
-impl Debug for Secret {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(HIDDEN)
-    }
-}
-
-impl Serialize for Secret {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(HIDDEN)
-    }
-}
 
 /// A change of a definition, written as `KEY=VALUE`. If the key is the name of a secret, the value is printed and serialised as `…`,
 /// which stands for the value of an environment variable such as `TRIBUNAL_SET_ADMIN_PASSWORD`.
@@ -103,8 +71,8 @@ impl TestSpec {
         for (field, settings) in [("set", &self.set), ("client_option", &self.client_option)] {
             json[field] = settings.iter().map(|setting| setting.0.as_str()).collect();
         }
-        if let Target::Ssh(HostOptions { password: Some(password), .. }) = &self.on {
-            json["on"]["ssh"]["password"] = password.0.as_str().into();
+        for secret in self.on.backend().secrets() {
+            json["on"][self.on.name()][secret.field] = secret.text.into();
         }
         Ok(json.to_string())
     }
@@ -181,10 +149,7 @@ impl Found {
     }
 
     fn reveal(&self, word: &str) -> Result<String, String> {
-        match &word[self.place.clone()] {
-            HIDDEN => Ok(self.with(word, &from_environment(&self.variable)?)),
-            _ => Ok(word.to_owned()),
-        }
+        Ok(self.with(word, &secret::reveal(&word[self.place.clone()], &self.variable)?))
     }
 }
 
@@ -248,14 +213,6 @@ fn names_secret(name: &str) -> bool {
     ["pass", "pwd"].contains(&last_word) || SECRET_ENDINGS.iter().any(|ending| joined.ends_with(ending))
 }
 
-/// Reads the value of `--password`. A hidden one is taken from the environment.
-///
-/// # Errors
-/// If it is hidden, and the environment does not have it.
-pub fn ssh_password(text: &str) -> Result<String, String> {
-    if text == HIDDEN { from_environment(SSH_PASSWORD_VARIABLE) } else { Ok(text.to_owned()) }
-}
-
 /// Reads the value of `--set`. A hidden password is taken from the environment: that of `admin_password=…` from
 /// `TRIBUNAL_SET_ADMIN_PASSWORD`.
 ///
@@ -291,13 +248,6 @@ pub fn variables(spec: &TestSpec) -> Vec<(String, String)> {
     });
     let words = settings.chain(spec.command.iter().zip(secrets_of(&spec.command, true)));
     words.filter_map(|(word, found)| found.map(|it| (it.variable, word[it.place].to_owned()))).collect()
-}
-
-fn from_environment(variable: &str) -> Result<String, String> {
-    let password = env::var(variable).ok().filter(|password| !password.is_empty());
-    password.ok_or_else(|| {
-        format!("{HIDDEN} stands for a password, which is never stored; set the environment variable {variable} to it")
-    })
 }
 
 #[cfg(test)]

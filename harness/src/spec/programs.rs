@@ -1,10 +1,11 @@
 //! Programs that speak Maelstrom's protocol as systems: their settings, targets and workloads.
 
 use super::{Faults, Target, TestSpec};
+use crate::backends::Form;
+use crate::backends::nodes::maelstrom_programs::options;
 use cluster::{Abilities, HarnessError};
 use history::{AwaitedEvent, FaultKind, MessageKind};
 use linux::virtual_time::Supervisor;
-use maelstrom::Options;
 use nemesis::{FaultSpec, NemesisSpec, PlanStyle};
 use std::time::Duration;
 use systems::internal::{Description, SystemSpec};
@@ -35,15 +36,6 @@ pub fn default_target() -> (Target, Option<String>) {
     Supervisor::check_support().map_or_else(|why| (Target::Local, Some(why)), |()| (Target::sim(), None))
 }
 
-/// Returns the settings of such a definition.
-///
-/// # Errors
-/// If one is invalid.
-pub fn options(definition: &Description) -> Result<Options, HarnessError> {
-    Options::of(&definition.settings)
-        .map_err(|why| HarnessError::new(format!("use the settings of {}", definition.name), why))
-}
-
 /// Returns the workload of a test.
 ///
 /// # Errors
@@ -60,27 +52,17 @@ pub fn check(spec: &TestSpec, definition: &Description) -> Result<(), HarnessErr
     let refused = |what: &str, why: &str| Err(HarnessError::new(format!("use {what}"), why));
     let limits = options(definition)?.limits;
     let has_elements = workload(spec).is_ok_and(|it| it.calls.contains(&history::CallKind::Add));
-    match &spec.on {
-        _ if !spec.command.is_empty() => {
-            refused("a command after --", "give the arguments of the program as --set 'args=[\"…\"]'")
-        }
-        _ if spec.delay_threads => {
-            refused("--delay-threads", "with --on sim, the seed orders the threads of such a program")
-        }
-        _ if limits.latency.or(limits.median_latency).is_some() && !has_elements => {
-            refused("a limit on the latency", "only the workloads broadcast and g-set measure it")
-        }
-        Target::Sim(options) if options.snapshot_every.is_some() => {
-            refused("--snapshot-every", "it applies to protocols such as raft")
-        }
-        Target::Sim(_) => Supervisor::check_support()
-            .map_err(|why| HarnessError::new("use --on sim", why).advise("Use --on local.")),
-        Target::Local | Target::Auto => Ok(()),
-        other => refused(
-            &format!("--on {}", other.name()),
-            "a program that speaks Maelstrom's protocol runs with --on sim or --on local",
-        ),
+
+    if !spec.command.is_empty() {
+        return refused("a command after --", "give the arguments of the program as --set 'args=[\"…\"]'");
     }
+    if spec.delay_threads {
+        return refused("--delay-threads", "with --on sim, the seed orders the threads of such a program");
+    }
+    if limits.latency.or(limits.median_latency).is_some() && !has_elements {
+        return refused("a limit on the latency", "only the workloads broadcast and g-set measure it");
+    }
+    Form::Maelstrom.require_of(spec.on.backend())
 }
 
 /// Returns the kinds of messages that the faults of a test name. Which ones a program has shows only when it runs.

@@ -29,7 +29,7 @@ impl ProtocolSettings {
             let name = &history::typed::name(name).replace('-', "_");
             let refused = |why| HarnessError::new(format!("set {name}"), why);
             settings.set(name, value.trim()).map_err(refused)?;
-            if name != NAMES[0] && !spec.on.is_sim() {
+            if name != NAMES[0] && !spec.on.properties().is_simulated {
                 return Err(refused("it requires --on sim".to_owned()));
             }
         }

@@ -1,7 +1,8 @@
 //! The secrets of a test, and how they are found in what nodes, clients and commands have written.
 
+use super::TestSpec;
 use super::passwords::{self, secret_in};
-use super::{Target, TestSpec};
+use crate::backends::interface::secret;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use cluster::HarnessError;
@@ -48,9 +49,10 @@ impl Secrets {
         let SystemSpec::Defined(definition) = system else { return Secrets::default() };
 
         let mut given = passwords::variables(spec);
-        if let Target::Ssh(hosts) = &spec.on {
-            let password = hosts.password.as_ref().and_then(passwords::Secret::reveal);
-            given.extend(password.map(|it| (passwords::SSH_PASSWORD_VARIABLE.to_owned(), it)));
+        for option in spec.on.backend().secrets() {
+            given.extend(
+                secret::reveal(option.text, option.variable).ok().map(|it| (option.variable.to_owned(), it)),
+            );
         }
 
         let file = definition.home.as_ref().and_then(|home| fs::read_to_string(home.join(".env")).ok());

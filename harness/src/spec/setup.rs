@@ -2,10 +2,8 @@
 
 use super::protocol_settings::ProtocolSettings;
 use super::rules::{Method, Rules};
-use super::target::SPARES;
-use super::{
-    Setting, Target, TestSpec, TxnLength, compose, faults, guarantees, passwords, programs, suggest,
-};
+use super::{Setting, TestSpec, TxnLength, compose, faults, guarantees, passwords, programs, suggest};
+use crate::backends::Disks;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use protocols::Bug;
@@ -122,29 +120,36 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
         revealed(&args.set, passwords::setting)?
     };
     let system = system.with_options(&set, &revealed(&args.client_option, passwords::client_option)?)?;
-    if let Some(definition) = programs::definition(&system) {
-        return programs::check(args, definition).map(|()| system.clone());
+
+    match programs::definition(&system) {
+        Some(definition) => programs::check(args, definition)?,
+        None => check_system(args, &system)?,
     }
-    if let SystemSpec::Defined(definition) = &system {
-        guarantees::check(definition)
-            .map_err(|error| HarnessError { doing: format!("test {}", args.system), ..error })?;
+    args.on.backend().refuse(&system)?;
+    Ok(system)
+}
+
+/// Refuses a system whose guarantees are invalid, or that does not suit the command or the target of a test.
+fn check_system(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
+    match system {
+        SystemSpec::Defined(definition) => {
+            guarantees::check(definition)
+                .map_err(|error| HarnessError { doing: format!("test {}", args.system), ..error })?;
+        }
+        SystemSpec::Protocol(_) if !args.command.is_empty() => {
+            return Err(HarnessError::new("use a command after --", "it needs a system with a definition"));
+        }
+        SystemSpec::Protocol(_) => {}
     }
-    if matches!(system, SystemSpec::Protocol(_)) && !args.command.is_empty() {
-        return Err(HarnessError::new("use a command after --", "it needs a system with a definition"));
-    }
-    if system.application().has_assertions()
-        && (matches!(args.on, Target::Ssh(_)) || !args.on.containers().is_empty())
-    {
+
+    let has_files_elsewhere = matches!(args.on.properties().disks, Disks::Remote | Disks::Foreign);
+    if system.application().has_assertions() && has_files_elsewhere {
         let why = "the files with assertions are not collected from other hosts or existing containers";
         return Err(
             HarnessError::new("check assertions", why).advise("Use --on netns, or remove this [[check]].")
         );
     }
-    if matches!(system, SystemSpec::Defined(_)) && args.on.is_sim() {
-        let why = format!("the simulator runs only protocols of the reference node, not {}", system.name());
-        return Err(HarnessError::new("use --on sim", why).advise("Use --on netns or --on local."));
-    }
-    Ok(system)
+    Ok(())
 }
 
 /// Returns the workload that is run if none is chosen.
@@ -198,40 +203,34 @@ pub fn supports(system: &SystemSpec, workload: &WorkloadInfo) -> bool {
     serves_calls && documented_level(system, workload).is_ok()
 }
 
-/// Returns the number of nodes that is given: by the test, by its hosts or containers, or by the system's definition.
+/// Returns the number of nodes that is given: by the test, by its target, or by the system's definition.
 ///
 /// # Errors
-/// If the list of hosts cannot be read, or `--nodes` contradicts the number of containers.
+/// If they contradict each other, or the target cannot count its hosts.
 pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, HarnessError> {
-    let containers = args.on.containers();
-    if let Some(nodes) = nodes_of_roles(system, args.nodes, containers)? {
+    let backend = args.on.backend();
+    let required = backend.required_nodes(system, args.nodes)?;
+    if let Some(nodes) = required.or(nodes_of_roles(system, args.nodes)?).or(args.nodes) {
         return Ok(Some(nodes));
     }
-    Ok(match (&args.on, system) {
-        (Target::Ssh(hosts), _) if args.nodes.is_none() => Some(hosts.lines()?.len() as u16),
-        _ if !containers.is_empty() => Some(number_of_containers(containers, args.nodes)?),
-        (_, SystemSpec::Defined(definition)) if !args.swarm => args.nodes.or(Some(definition.nodes)),
-        _ => args.nodes,
-    })
+
+    let of_definition = match system {
+        SystemSpec::Defined(definition) if !args.swarm => Some(definition.nodes),
+        _ => None,
+    };
+    Ok(backend.default_nodes()?.or(of_definition))
 }
 
 /// Returns the number of nodes of all roles; `None` if the system has no roles. `given` is the value of `--nodes`.
 ///
 /// # Errors
-/// If that is another number, or the nodes are existing `containers`.
-pub fn nodes_of_roles(
-    system: &SystemSpec,
-    given: Option<u16>,
-    containers: &[String],
-) -> Result<Option<u16>, HarnessError> {
+/// If that is another number.
+pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<u16>, HarnessError> {
     let roles = &system.application().roles;
     let Some((role, _)) = roles.iter().last() else { return Ok(None) };
+
     let count = roles.names().len() as u16;
     match given.filter(|given| *given != count) {
-        _ if !containers.is_empty() => Err(HarnessError::new(
-            "use existing containers",
-            "they cannot have roles; use --on docker with --image",
-        )),
         Some(given) => {
             let why = format!("the roles have {count} nodes; change one of them, as with --nodes {role}=3");
             Err(invalid_flag("--nodes", given, &why))
@@ -240,31 +239,15 @@ pub fn nodes_of_roles(
     }
 }
 
-/// Returns the number of containers that `--containers` names, each of which becomes one node. `nodes` is the value of
-/// `--nodes`, if it was given.
+/// Returns the number of spare nodes, which can join the cluster during the run: as many as the target has room for, if
+/// membership changes are requested. `nodes` is the initial number of nodes.
 ///
 /// # Errors
-/// If `--nodes` is another number.
-pub fn number_of_containers(containers: &[String], nodes: Option<u16>) -> Result<u16, HarnessError> {
-    let count = containers.len() as u16;
-    match nodes.filter(|nodes| *nodes != count) {
-        None => Ok(count),
-        Some(nodes) => {
-            let why = format!("there are {count} containers, and each has one node");
-            Err(invalid_flag("--nodes", nodes, &why))
-        }
-    }
-}
-
-/// Returns the number of spare nodes, which can join the cluster during the run: 0 if no membership changes are
-/// requested, all remaining hosts if hosts are given. `nodes` is the initial number of nodes.
-///
-/// # Errors
-/// If there are too few hosts.
+/// If the target has no room for these.
 pub fn spares(args: &TestSpec, system: &SystemSpec, nodes: u16) -> Result<u16, HarnessError> {
-    let left = if let Target::Ssh(hosts) = &args.on { hosts.spares(nodes)? } else { SPARES };
-    let given = !args.on.containers().is_empty() || !system.application().roles.is_empty();
-    Ok(if faults::changes_members(args, system) && !given { left } else { 0 })
+    let room = args.on.backend().spares(nodes)?;
+    let has_roles = !system.application().roles.is_empty();
+    Ok(if faults::changes_members(args, system) && !has_roles { room } else { 0 })
 }
 
 fn invalid_flag(flag: &str, value: impl std::fmt::Display, why: &str) -> HarnessError {
@@ -334,14 +317,12 @@ pub fn check_numbers(args: &TestSpec, nodes: u16) -> Result<(), HarnessError> {
         let why = "the final reads wait for late answers, so use at most 10m";
         return Err(invalid_flag("--late-answers", format!("{}s", late.as_secs()), why));
     }
-    let snapshot_every = if let Target::Sim(options) = args.on { options.snapshot_every } else { None };
     let (least, most) = args.txn_length.map(|TxnLength(least, most)| (least, most)).unzip();
     for (flag, value, range) in [
         ("--keys", args.keys.map(u64::from), 1..=10_000),
         ("--ops-per-key", args.ops_per_key.map(u64::from), 1..=u64::from(u32::MAX)),
         ("--txn-length", least.map(u64::from), 1..=most.map_or(0, u64::from)),
         ("--txn-length", most.map(u64::from), 1..=100),
-        ("--snapshot-every", snapshot_every, 1..=u64::MAX),
     ] {
         if let Some(value) = value.filter(|value| !range.contains(value)) {
             return Err(invalid_flag(flag, value, &format!("use {} to {}", range.start(), range.end())));

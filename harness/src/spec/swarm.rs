@@ -60,8 +60,9 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let is_storm = short_election(&args, system).is_some();
     let frequent = rng.pick(if is_storm { &SNAPSHOTS_IN_STORMS[..] } else { &SNAPSHOTS }).copied();
     let snapshots = frequent.filter(|_| visit % 4 != 1);
-    // Only there it is always permitted, and repeats exactly.
-    let delay_threads = rng.coin(0.5) && args.on.is_vm();
+    // Where delays of threads do not repeat exactly, they may not even be permitted.
+    let on = args.on.properties();
+    let delay_threads = rng.coin(0.5) && on.delays_threads && on.replays_exactly;
 
     let workload = workload.filter(|_| args.expect.is_none() && args.command.is_empty()).map(str::to_owned);
     let mut drawn = TestSpec {
@@ -123,7 +124,8 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
     if args.faults.is_written() || !info.tolerates.contains(&"packets") {
         return Vec::new();
     }
-    let choices: &[(&str, &[&str])] = if args.on.is_sim() { &SIMULATED_SETTINGS } else { &REAL_SETTINGS };
+    let choices: &[(&str, &[&str])] =
+        if args.on.properties().is_simulated { &SIMULATED_SETTINGS } else { &REAL_SETTINGS };
     let drawn = choices.iter().filter_map(|(name, values)| Some((*name, *stream(name).pick(values)?)));
     drawn
         .filter(|(_, value)| !value.is_empty())
@@ -134,7 +136,7 @@ fn settings(args: &TestSpec, system: &SystemSpec, seed: u64) -> Vec<(String, Str
 /// Returns the election timeout of a simulated protocol if it is shorter than usual.
 fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
     let election = ProtocolSettings::of(args, system).unwrap_or_default().timing.election;
-    (args.on.is_sim() && election < Timing::default().election).then_some(election)
+    (args.on.properties().is_simulated && election < Timing::default().election).then_some(election)
 }
 
 /// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and timeouts of clients
@@ -160,7 +162,7 @@ fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec
         args.nemesis_interval = args.nemesis_interval.or(interval);
         args.timeout = args.timeout.or(timeout);
     }
-    let late = Duration::from_secs(if args.on.is_sim() { 3 } else { 10 });
+    let late = Duration::from_secs(if args.on.properties().is_simulated { 3 } else { 10 });
     TestSpec { late_answers: args.late_answers.or(Some(late)), ..args }
 }
 

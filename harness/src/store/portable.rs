@@ -1,8 +1,9 @@
 //! `bug.tribunal`: a run as one file, for a bug report.
 
 use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
+use crate::backends::interface::Words;
 use crate::spec::faults::NEMESIS_FILE;
-use crate::spec::{EngineOptions, Target, operations};
+use crate::spec::{Target, operations};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -28,7 +29,7 @@ const FILES: [&str; 8] = [
     maelstrom::ENVIRONMENT_FILE,
 ];
 
-/// The options that name a program or file of this machine, and are not part of a portable file: another machine uses its own.
+/// The options that name a program or file of this machine, in runs of versions that recorded only a command line.
 const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
 /// The size of the largest file beside a definition that is packed, in bytes.
@@ -147,8 +148,7 @@ pub fn write_scripts(scripts: &BTreeMap<String, String>, directory: &Path) -> io
 
 /// Returns why no other machine could repeat a run on this target; `None` if one could.
 pub fn obstacle(on: &Target) -> Option<&'static str> {
-    let has_own_nodes = matches!(on, Target::Ssh(_)) || !on.containers().is_empty();
-    has_own_nodes.then_some("the run uses your own hosts or containers")
+    on.properties().has_given_nodes.then_some("the run uses your own hosts or containers")
 }
 
 /// Returns whether the name of a system can only be the path of a definition, because no system of Tribunal has it.
@@ -206,18 +206,16 @@ pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String>
 fn without_own_programs(text: &str) -> Result<String, HarnessError> {
     let failed = |error| HarnessError::new("write the configuration of the run", error);
     let mut test: Value = serde_json::from_str(text).map_err(failed)?;
+
+    let mut dropped = Vec::from(OWN_PROGRAMS.map(str::to_owned));
     if let Some(on) = test.pointer_mut("/spec/on")
         && let Ok(mut target) = Target::deserialize(&*on)
     {
-        if let Target::Vm(machine) = &mut target {
-            machine.kernel = None;
-        }
-        if let Some(engine) = target.engine() {
-            (engine.command, engine.program) = (EngineOptions::default().command, None);
-        }
+        dropped.extend(make_portable(&mut target));
         *on = serde_json::to_value(target).map_err(failed)?;
     }
-    for option in OWN_PROGRAMS {
+
+    for option in &dropped {
         if let Some(words) = test["again"].as_array_mut()
             && let Some(at) = words.iter().position(|word| word == option)
         {
@@ -227,9 +225,33 @@ fn without_own_programs(text: &str) -> Result<String, HarnessError> {
     serde_json::to_string_pretty(&test).map_err(failed)
 }
 
+/// Drops the options of a target for which another machine uses its own values. Returns their names on the command line.
+fn make_portable(target: &mut Target) -> Vec<String> {
+    let Some(backend) = target.options_mut() else { return Vec::new() };
+
+    let (mut before, mut after) = (Words::default(), Words::default());
+    backend.add_words(&mut before);
+    backend.make_portable();
+    backend.add_words(&mut after);
+
+    before.0.into_iter().filter(|word| word.starts_with("--") && !after.0.contains(word)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::spec_of_words;
+
+    #[test]
+    fn a_target_keeps_the_options_that_another_machine_can_use() {
+        let on = |line: &str| spec_of_words(&line.split(' ').collect::<Vec<_>>()).on;
+        let mut target =
+            on("etcd --on vm --image etcd:3 --kernel linux --docker-command podman --static-binary t");
+        assert_eq!(make_portable(&mut target), ["--docker-command", "--static-binary", "--kernel"]);
+
+        let engine = target.backend().engine().unwrap();
+        assert_eq!((engine.command.as_str(), engine.image.as_deref()), ("docker", Some("etcd:3")));
+    }
 
     #[test]
     fn only_programs_of_this_machine_are_removed_from_the_arguments() {

@@ -1,6 +1,6 @@
 //! The command line of Maelstrom, with its names, units and defaults.
 
-use crate::cli::args::{STORE, Target, store};
+use crate::cli::args::{STORE, TargetName, store};
 use crate::spec::{self, Faults, Input, Operations, Setting, TestSpec, TxnLength};
 use checkers::transactions::internal::Level;
 use cluster::HarnessError;
@@ -94,7 +94,7 @@ pub struct MaelstromArgs {
     max_latency: Option<f64>,
     /// Where the nodes run: sim, in virtual time, or local [default: sim if it works here]
     #[arg(long, default_value = "auto", value_name = "TARGET", hide_possible_values = true, hide_default_value = true, help_heading = BEYOND)]
-    on: Target,
+    on: TargetName,
     /// Random seed of the first test [default: random]
     #[arg(long, value_name = "N", help_heading = BEYOND)]
     seed: Option<u64>,
@@ -174,9 +174,9 @@ impl MaelstromArgs {
             (self.key_count, self.max_writes_per_key.map(|writes| writes.saturating_mul(2)));
         spec.txn_length = self.max_txn_length.map(|most| TxnLength(1, most));
         spec.on = match self.on {
-            Target::Auto => spec::Target::Auto,
-            Target::Sim => spec::Target::sim(),
-            Target::Local => spec::Target::Local,
+            TargetName::Auto => spec::Target::Auto,
+            TargetName::Sim => spec::Target::sim(),
+            TargetName::Local => spec::Target::Local,
             other => return Err(HarnessError::new(format!("use --on {}", other.name()), "use sim or local")),
         };
         (spec.seed, spec.store) = (self.seed, self.store.clone());

@@ -3,7 +3,7 @@
 use crate::cli::args::{STORE, store};
 use crate::explore::replay::stop_time::StopTime;
 use checkers::Verdict;
-use clap::{Arg, ArgAction, ArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, FromArgMatches};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -267,7 +267,28 @@ pub fn trust() -> Arg {
     )
 }
 
-/// Returns whether the subcommand of this command line has `--trust`.
-pub fn is_trusted(matches: &ArgMatches) -> bool {
-    matches.subcommand().is_some_and(|(_, options)| matches!(options.try_get_one(TRUST), Ok(Some(&true))))
+/// The value of `--trust`. It defines no option itself: each command adds [`trust`] with its own help.
+#[derive(Debug, Clone, Copy)]
+pub struct Trust {
+    pub is_given: bool,
+}
+
+impl FromArgMatches for Trust {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Trust, clap::Error> {
+        Ok(Trust { is_given: matches.get_flag(TRUST) })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Trust::from_arg_matches(matches).map(|trust| *self = trust)
+    }
+}
+
+impl clap::Args for Trust {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
+    }
 }

@@ -1,7 +1,6 @@
 //! Rewrites a command line as people type it into the one that clap and the sweeps understand: names in any case, numbers such as
 //! `50.0` ([`history::typed`]), and Jepsen's habits. What an option accepts follows from its definition.
 
-use crate::cli::args::mapping;
 use clap::{Arg, Command};
 use history::typed;
 use std::any::TypeId;
@@ -16,7 +15,7 @@ const LISTS: [(&str, &str); 2] = [("nemesis", ","), ("compose", ":")];
 /// clap to refuse.
 pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
-    let program = mapping::command();
+    let program = super::command();
     let command = words
         .get(1)
         .and_then(|name| program.find_subcommand(if name == "up" { "test".as_ref() } else { &**name }));

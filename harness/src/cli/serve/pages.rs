@@ -118,9 +118,8 @@ pub fn comparison(runs: &[ListedRun], args: &ServeArgs) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::{Args, Command};
+    use crate::cli::args::{Command, commands};
     use crate::store::run_directory::RunDirectory;
-    use clap::Parser;
     use std::path::PathBuf;
     use std::time::Duration;
 
@@ -138,7 +137,7 @@ mod tests {
 
     fn args() -> ServeArgs {
         let words = ["tribunal", "serve", "--store", "store"];
-        let Command::Serve(args) = Args::try_parse_from(words).unwrap().command else { unreachable!() };
+        let Command::Serve(args) = commands::parse(words).unwrap() else { unreachable!() };
         args
     }
 

@@ -93,8 +93,7 @@ impl Inputs {
     }
 
     fn add(&mut self, mut spec: TestSpec, store: &Path) -> Result<(), HarnessError> {
-        let has_image = spec.on.engine().is_some_and(|engine| engine.image.is_some());
-        if has_image || spec.on.properties().uses_infrastructure || compose::is_project(&spec.system) {
+        if spec.on.properties().uses_infrastructure || compose::is_project(&spec.system) {
             let why = "pods have no container engine, and would share the hosts of --on ssh";
             return Err(HarnessError::new(
                 format!("test {} in pods with --on {}", spec.system, spec.on.name()),

@@ -40,8 +40,8 @@ pub fn keep(archive: File, run: &Path, spec: &TestSpec) -> io::Result<PathBuf> {
 
 /// Returns whether a run starts only the programs that the user has requested, so that it can be repeated here without a question.
 fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> bool {
-    let (Some(mut recorded), Ok(system)) = (test.spec(), setup::system(requested)) else { return false };
-    let mut drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());
+    let (Some(recorded), Ok(system)) = (test.spec(), setup::system(requested)) else { return false };
+    let drawn = swarm::draw(requested.clone(), &system, requested.seed.unwrap_or_default());
     let source = if let SystemSpec::Defined(defined) = &system { &defined.source[..] } else { "" };
 
     // Their serialisation hides passwords.
@@ -57,6 +57,6 @@ fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> b
         && recorded.command == passwords::hide(&drawn.command)
         && are_among(&recorded.set, &drawn.set)
         && are_among(&recorded.client_option, &drawn.client_option)
-        && recorded.on.engine() == drawn.on.engine()
+        && recorded.on.backend().engine() == drawn.on.backend().engine()
         && (recorded.on.name() == drawn.on.name() || is_chosen_by_pod)
 }

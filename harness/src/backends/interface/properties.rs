@@ -7,6 +7,8 @@ pub struct Properties {
     pub replays_exactly: bool,
     /// Whether the harness itself plays the network and the clocks. Waiting costs nothing then, and no fault takes time.
     pub is_simulated: bool,
+    /// Whether a run checks the invariants of the protocol, and not only what clients observe.
+    pub checks_invariants: bool,
     /// Whether a test can run in this process without a run directory, as `Test::simulate` does.
     pub runs_without_files: bool,
     /// Whether tests that run at the same time cannot affect each other.
@@ -29,6 +31,10 @@ pub struct Properties {
     pub uses_infrastructure: bool,
     /// Whether this process creates network namespaces, for which a container needs further rights. An enclosure has its own.
     pub needs_namespaces: bool,
+    /// Whether the nodes are hosts or containers of the user, which another machine would not have.
+    pub has_given_nodes: bool,
+    /// Whether the nodes run a copy of the program `tribunal`, which may have to be a static build.
+    pub copies_program: bool,
 }
 
 /// How long a run takes, compared with its time limit.
@@ -60,6 +66,7 @@ impl Properties {
     pub const PROCESSES: Properties = Properties {
         replays_exactly: false,
         is_simulated: false,
+        checks_invariants: false,
         runs_without_files: false,
         runs_in_parallel: false,
         is_enclosed: false,
@@ -70,5 +77,7 @@ impl Properties {
         delays_threads: false,
         uses_infrastructure: false,
         needs_namespaces: false,
+        has_given_nodes: false,
+        copies_program: false,
     };
 }

@@ -10,6 +10,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The environment variable with the path of the program, for tests that use the library.
 const VARIABLE: &str = "TRIBUNAL_PROGRAM";
 
+/// The environment variable for `--static-binary`.
+pub const STATIC_BINARY_VARIABLE: &str = "TRIBUNAL_STATIC";
+
 /// The first argument with which the program runs a test for another process. The store and the test as JSON follow.
 pub const EXECUTE: &str = "execute";
 /// The same inside a virtual machine, whose host checks the history.
@@ -41,6 +44,11 @@ pub fn find() -> Result<PathBuf, HarnessError> {
 /// Those of [`find`].
 pub fn of_library() -> Result<Option<PathBuf>, HarnessError> {
     (!IS_THIS_PROCESS.load(Ordering::Relaxed)).then(find).transpose()
+}
+
+/// Returns the static build that the environment names, if any.
+pub fn static_of_environment() -> Option<PathBuf> {
+    env::var_os(STATIC_BINARY_VARIABLE).map(PathBuf::from)
 }
 
 /// Returns the path of this executable.

@@ -1,6 +1,7 @@
 //! Starts the warden, the process that cleans up if the controller is killed.
 
 use super::program;
+use crate::backends::Disks;
 use crate::spec::secrets::Secrets;
 use crate::spec::{STORE, Target};
 use cluster::HarnessError;
@@ -21,7 +22,7 @@ impl IdleWarden {
     /// Starts the warden of a test with the run directory `run`, if its target is probed. If that fails, the test can do without,
     /// or [`IdleWarden::activate`] returns the error.
     pub fn before_probes(on: &Target, run: &Path, secrets: &Secrets) -> IdleWarden {
-        let probes = !on.is_sim() && !vm::is_guest();
+        let probes = !on.properties().is_simulated && !vm::is_guest();
         IdleWarden(probes.then(|| start(run, engine(on), secrets).ok()).flatten())
     }
 
@@ -48,8 +49,12 @@ impl IdleWarden {
         presses: bool,
         run: &Path,
     ) -> Result<Option<Warden>, HarnessError> {
-        let mounts = lossy_disks && matches!(on, Target::Local | Target::Netns | Target::Docker(_));
-        let is_needed = engine(on).is_some() || mounts || presses && !on.is_deterministic();
+        // What an enclosure mounts or limits ends with it.
+        let target = on.properties();
+        let is_on_this_kernel = !target.is_simulated && !target.is_enclosed;
+        let mounts = lossy_disks && target.disks == Disks::Local;
+        let is_needed = engine(on).is_some() || is_on_this_kernel && (mounts || presses);
+
         self.0
             .take()
             .map(Ok)
@@ -75,9 +80,9 @@ pub fn watching<T>(probe: impl FnOnce() -> T) -> T {
     probe()
 }
 
-/// Returns the command of the container engine, if the test uses containers.
+/// Returns the command of the container engine, if the nodes run in containers.
 fn engine(on: &Target) -> Option<&str> {
-    if let Target::Docker(engine) = on { Some(&engine.command) } else { None }
+    on.backend().engine().filter(|_| !on.properties().is_enclosed).map(|engine| engine.command.as_str())
 }
 
 /// Returns the secrets that this process, a warden, must mask if its controller is killed.

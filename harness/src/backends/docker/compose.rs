@@ -1,0 +1,57 @@
+//! Nodes that are the services of a Compose file.
+
+use super::EngineOptions;
+use crate::backends::Request;
+use crate::backends::nodes::processes::{self, StartedBy};
+use crate::backends::nodes::program;
+use cluster::{Cluster, HarnessError};
+use history::NodeId;
+use live::{ComposePlatform, ComposeRun, LiveCluster, ServiceNode};
+use systems::internal::SystemSpec;
+
+/// Returns the cluster of a request whose system has a Compose file.
+///
+/// # Errors
+/// If the options or the definition do not suit services, or the cluster cannot be prepared.
+pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn Cluster>, HarnessError> {
+    if let Some(why) = obstacle(engine, &request.system) {
+        return Err(HarnessError::new("run a Compose file on docker", why));
+    }
+
+    let application = request.system.application();
+    let port = match &request.system {
+        SystemSpec::Defined(definition) => definition.ports().get(&definition.client.port).copied(),
+        SystemSpec::Protocol(_) => None,
+    };
+    let node = |node: NodeId| ServiceNode {
+        service: application.roles.of(node).unwrap_or_default().to_owned(),
+        client_port: port.filter(|_| application.serves_clients(node)),
+    };
+    let nodes = NodeId::all(request.nodes).into_iter().map(node).collect();
+    let (command, file) = (engine.command.clone(), application.compose.clone().unwrap_or_default());
+
+    processes::cluster(request, program::find()?, StartedBy::Container, |system, count, home, seed| {
+        let run = ComposeRun {
+            platform: ComposePlatform { command, file, nodes, start_timeout: system.start_timeout() },
+            overrides: application.compose_overrides.clone(),
+            logs: Some(request.home.join("nodes/services")),
+        };
+        LiveCluster::with_platform(run, system, count, home, seed)
+    })
+}
+
+/// Returns why the services cannot be tested so. They have images of their own, and no process of Tribunal beside them.
+fn obstacle(engine: &EngineOptions, system: &SystemSpec) -> Option<&'static str> {
+    let application = system.application();
+    let reconfigures = application.own.faults().keys().any(|name| application.own.reconfigures(name));
+
+    if engine.image.is_some() {
+        Some("its services name their images: remove --image")
+    } else if application.has_assertions() {
+        Some("the assertions of its services are not collected: remove that [[check]]")
+    } else {
+        reconfigures.then_some(
+            "its services cannot get other settings or `restore`: use `restart_with = {}`, or describe them as [[process]]",
+        )
+    }
+}

@@ -1,0 +1,85 @@
+//! Targets that run a whole test inside themselves, with another process of this program.
+
+use crate::backends::Target;
+use cluster::{Abilities, HarnessError};
+use history::Time;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use vm::{Identity, Notice, OnInterrupt};
+
+/// An enclosure that has no test yet. Its abilities are known, so that the faults of the test can be planned outside.
+pub trait Enclosure {
+    /// Returns the operations and faults that the nodes inside support.
+    fn abilities(&self) -> Abilities;
+
+    /// Returns what the program inside finds there.
+    fn interior(&self) -> Interior;
+
+    /// Puts a test into it.
+    ///
+    /// # Errors
+    /// If something is missing for that, or `stop` becomes true.
+    fn load(
+        &self,
+        task: Task<'_>,
+        notify: &mut dyn FnMut(Notice<'_>),
+        stop: &AtomicBool,
+    ) -> Result<Box<dyn Guest>, HarnessError>;
+}
+
+/// The places inside an enclosure.
+pub struct Interior {
+    /// Where the nodes run.
+    pub on: Target,
+    /// The directory for the run directory.
+    pub store: PathBuf,
+    /// The directory for the files that the test names.
+    pub inputs: PathBuf,
+}
+
+/// A test, as far as its enclosure must know it.
+pub struct Task<'t> {
+    /// The name of the system, or the path of its definition outside.
+    pub system: &'t str,
+    /// The directory of runs outside, which is never copied in.
+    pub store: &'t Path,
+    /// The files of the test, each with its path inside and outside.
+    pub files: Vec<(PathBuf, PathBuf)>,
+    /// Returns the arguments of the program, given the name or path that the system has inside.
+    pub arguments: &'t dyn Fn(String) -> Vec<String>,
+    /// The seed of all randomness inside.
+    pub seed: u64,
+    /// The time from which the test continues with another seed, and this seed.
+    pub branch: Option<(Time, u64)>,
+}
+
+/// An enclosure with its test, ready to run.
+pub trait Guest {
+    /// Returns the versions of everything that affects the run. With the same ones, it repeats exactly.
+    fn identity(&self) -> &Identity;
+
+    /// Runs the test, and unpacks its run directory into `to`. It ends early once `stop` is true.
+    ///
+    /// # Errors
+    /// If the enclosure fails, or is interrupted without sending its files.
+    fn run(
+        &self,
+        to: &Path,
+        notify: &mut dyn FnMut(Notice<'_>),
+        stop: &AtomicBool,
+        on_interrupt: OnInterrupt,
+    ) -> Result<(), HarnessError>;
+
+    /// Runs the test up to the time `until`, writes its history so far into `to`, calls `on_stop`, and opens a shell there.
+    ///
+    /// # Errors
+    /// If the test ends earlier, or the enclosure or `on_stop` fails.
+    fn open_shell(
+        &mut self,
+        until: Time,
+        to: &Path,
+        notify: &mut dyn FnMut(Notice<'_>),
+        stop: &AtomicBool,
+        on_stop: Box<dyn FnOnce() -> Result<(), HarnessError> + '_>,
+    ) -> Result<(), HarnessError>;
+}

@@ -1,0 +1,42 @@
+//! The forms of systems that only some targets run.
+
+use super::Backend;
+use cluster::HarnessError;
+
+/// A way to run the nodes of a system, other than as plain processes or as a protocol of the reference node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    /// The services of a Compose file.
+    Compose,
+    /// Programs that speak Maelstrom's protocol on their standard input and output.
+    Maelstrom,
+    /// A protocol that a program in Rust supplies, for which there is no executable.
+    OwnProtocol,
+    /// Services of systemd.
+    Systemd,
+}
+
+impl Form {
+    /// Refuses a backend that does not run systems of this form.
+    ///
+    /// # Errors
+    /// If it is one.
+    pub fn require_of(self, backend: &dyn Backend) -> Result<(), HarnessError> {
+        if backend.forms().contains(&self) {
+            return Ok(());
+        }
+
+        let doing = if self == Form::Compose { "run a Compose file on" } else { "use --on" };
+        let why = match self {
+            Form::Compose => {
+                "it needs --on docker; for other targets, describe its services as [[process]] (docs/reference/roles.md)"
+            }
+            Form::Maelstrom => "a program that speaks Maelstrom's protocol runs with --on sim or --on local",
+            Form::OwnProtocol => "a protocol of your own runs only in the simulator",
+            Form::Systemd => {
+                "the system's definition starts services of systemd (`unit`), which requires --on ssh"
+            }
+        };
+        Err(HarnessError::new(format!("{doing} {}", backend.name()), why))
+    }
+}

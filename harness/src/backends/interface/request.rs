@@ -1,0 +1,144 @@
+//! The description of a cluster that a backend gets.
+
+use super::Form;
+use crate::backends::nodes::own_client::Connect;
+use crate::backends::sim::Simulator;
+use cluster::Cluster;
+use history::{Call, CallKind, MessageKind, Rng};
+use linux::disk::internal::DiskModel;
+use protocols::{Bug, Timing};
+use sim::Conditions;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use systems::drivers::RunFacts;
+use systems::internal::SystemSpec;
+use workloads::Generator;
+
+/// What a cluster runs, and with which options.
+#[derive(Clone)]
+pub struct Request<'r> {
+    /// The system under test.
+    pub system: SystemSpec,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// Their names, if the system does not use the usual ones.
+    pub names: &'r [String],
+    /// The number of spare nodes that can join.
+    pub spares: u16,
+    /// The directory for the files of the cluster, such as the nodes' logs; in a test the run directory. It is empty in a run
+    /// without files.
+    pub home: PathBuf,
+    /// The known bug to enable in the system, if any.
+    pub bug: Option<Bug>,
+    /// Whether clients retry unanswered operations.
+    pub retry: bool,
+    /// The timeouts of a protocol.
+    pub timing: Timing,
+    /// How a simulated network treats messages without any fault.
+    pub conditions: Conditions,
+    /// Whether each random delay of a message in the simulator depends only on its nodes and time, not on earlier messages. So
+    /// a run stays similar when some of its operations are left out.
+    pub steady: bool,
+    /// The source of all randomness.
+    pub rng: Rng,
+    /// Whether nodes use disks that can lose unsynced writes. These slow down every sync a little, so they are used only for
+    /// disk faults and power cuts.
+    pub lossy_disks: bool,
+    /// What these disks keep in a power cut; `None` for what the system's definition says.
+    pub disk_model: Option<DiskModel>,
+    /// Whether the clocks of nodes may be changed.
+    pub clock_faults: bool,
+    /// How long single threads of the nodes are delayed at random moments, from the start of the cluster on.
+    pub thread_delays: Option<Duration>,
+    /// The simulator of a protocol that is not in the catalogue.
+    pub simulator: Option<Simulator>,
+    /// The client that replaces that of the system, and the calls that it gets.
+    pub client: Option<(Connect, Vec<CallKind>)>,
+    /// What client programs learn about the run.
+    pub run: RunFacts,
+    /// The number of clients to get ready during the start, if it is known.
+    pub clients: Option<u32>,
+    /// A read that must find nothing during the start, since nodes of the user may have data of an earlier run.
+    pub first_read: Option<Call>,
+    /// Whether the messages between nodes are recorded, as far as they can be observed.
+    pub records_messages: bool,
+    /// Whether the cluster measures what its nodes use, although that costs them time.
+    pub measures_resources: bool,
+    /// The test, if the cluster is for one.
+    pub details: Option<&'r dyn Details>,
+}
+
+/// What few backends need to know about a test, and what is therefore worked out only on demand.
+pub trait Details {
+    /// Returns the kinds of messages that its faults name.
+    fn named_messages(&self) -> Vec<MessageKind>;
+
+    /// Returns operations that are the same for all seeds, if the seed draws faults that can aim at the messages they cause.
+    fn sample_operations(&self) -> Option<Box<dyn Generator>>;
+
+    /// Returns the files below a directory that the definition names, and the scripts that these import.
+    fn scripts_in(&self, directory: &Path) -> Vec<PathBuf>;
+}
+
+impl Request<'_> {
+    /// Describes a cluster without bugs and without special disks.
+    pub fn new(system: SystemSpec, nodes: u16, spares: u16, home: PathBuf) -> Self {
+        Request {
+            system,
+            nodes,
+            names: &[],
+            spares,
+            home,
+            bug: None,
+            retry: false,
+            timing: Timing::default(),
+            conditions: Conditions::default(),
+            steady: false,
+            rng: Rng::new(0),
+            lossy_disks: false,
+            disk_model: None,
+            clock_faults: false,
+            thread_delays: None,
+            simulator: None,
+            client: None,
+            run: RunFacts::default(),
+            clients: None,
+            first_read: None,
+            records_messages: false,
+            measures_resources: false,
+            details: None,
+        }
+    }
+
+    /// Returns the form of the system, unless it is one of the usual two.
+    pub fn form(&self) -> Option<Form> {
+        let SystemSpec::Defined(definition) = &self.system else {
+            return self.simulator.map(|_| Form::OwnProtocol);
+        };
+
+        // A client of the user connects to a socket, so it makes such a program a plain process.
+        if definition.speaks_maelstrom() && self.client.is_none() {
+            Some(Form::Maelstrom)
+        } else if definition.application().compose.is_some() {
+            Some(Form::Compose)
+        } else {
+            definition.uses_systemd().then_some(Form::Systemd)
+        }
+    }
+
+    /// Passes on what [`Cluster`] must know before it starts.
+    pub(super) fn configure(&self, cluster: &mut dyn Cluster) {
+        if self.records_messages {
+            cluster.record_messages();
+        }
+        if self.measures_resources {
+            cluster.measure_resources();
+        }
+        if let Some(read) = &self.first_read {
+            cluster.require_empty(read.clone());
+        }
+        if let Some(clients) = self.clients {
+            cluster.expect_clients(clients);
+        }
+    }
+}

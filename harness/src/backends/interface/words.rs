@@ -1,0 +1,30 @@
+//! Writes options as the words of a command line.
+
+use std::fmt::Display;
+use std::path::PathBuf;
+
+/// The words of a command line.
+#[derive(Default)]
+pub struct Words(pub Vec<String>);
+
+impl Words {
+    /// Adds an option without a value, if it is set.
+    pub fn flag(&mut self, name: &str, is_set: bool) {
+        self.0.extend(is_set.then(|| name.to_owned()));
+    }
+
+    /// Adds an option with its value, if it has one.
+    pub fn if_some(&mut self, name: &str, value: Option<impl Display>) {
+        self.0.extend(value.into_iter().flat_map(|value| [name.to_owned(), value.to_string()]));
+    }
+
+    /// Adds an option with its value, unless that is the `usual` one.
+    pub fn unless<T: Display + PartialEq>(&mut self, name: &str, value: T, usual: T) {
+        self.if_some(name, Some(value).filter(|value| *value != usual));
+    }
+
+    /// Adds an option with its path, if it has one.
+    pub fn path(&mut self, name: &str, path: Option<&PathBuf>) {
+        self.if_some(name, path.map(|path| path.display()));
+    }
+}

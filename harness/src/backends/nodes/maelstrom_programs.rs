@@ -1,0 +1,127 @@
+//! Nodes that are programs which speak Maelstrom's protocol. The harness is their network, in virtual or in real time.
+
+use crate::backends::Request;
+use cluster::{Cluster, HarnessError};
+use history::{MessageKind, ProcessId, Rng};
+use maelstrom::{Config, Options, Programs};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use systems::internal::{Description, SystemSpec};
+use workloads::{Context, Generator, GeneratorStep};
+
+/// The number of operations of the run that learns the kinds of messages, and the time between them.
+const TRIAL_OPERATIONS: u32 = 40;
+const TRIAL_PAUSE: Duration = Duration::from_millis(250);
+
+/// The time in which the programs run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Clock {
+    Virtual,
+    Real,
+}
+
+/// Returns the settings of the definition of such a program.
+///
+/// # Errors
+/// If one is invalid.
+pub fn options(definition: &Description) -> Result<Options, HarnessError> {
+    Options::of(&definition.settings)
+        .map_err(|why| HarnessError::new(format!("use the settings of {}", definition.name), why))
+}
+
+/// Returns the cluster of a request.
+///
+/// # Errors
+/// If the program is missing, or a setting is invalid.
+pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("run {}", request.system.name()), why);
+    let (SystemSpec::Defined(definition), Some(details), Some(workload)) =
+        (&request.system, request.details, &request.run.workload)
+    else {
+        return Err(failed("a program that speaks Maelstrom's protocol runs only in a test".to_owned()));
+    };
+
+    let (process, variables) = (&definition.processes[0], definition.imaginary_variables().swap_remove(0));
+    let mut command = variables.render_all(&process.start).map_err(failed)?;
+    let directory = definition.client.options.get("directory").and_then(|it| it.as_str()).map(PathBuf::from);
+    let homes: Vec<PathBuf> = definition.home.clone().into_iter().chain(directory).collect();
+    locate(&mut command, &homes).map_err(failed)?;
+
+    let temporary = homes.iter().filter(|home| *home == Path::new("/tmp"));
+    let environment = process.env.iter().map(|(name, value)| Ok((name.clone(), variables.render(value)?)));
+    let mut config = Config {
+        command,
+        files: temporary.flat_map(|home| details.scripts_in(home)).collect(),
+        environment: environment.collect::<Result<_, _>>().map_err(failed)?,
+        names: request.names.to_vec(),
+        workload: workload.trim_start_matches(workloads::maelstrom::PREFIX).to_owned(),
+        options: options(definition)?,
+        home: Some(request.home.clone()).filter(|home| !home.as_os_str().is_empty()),
+        is_simulated: clock == Clock::Virtual,
+        messages: details.named_messages(),
+        rng: request.rng.clone(),
+    };
+
+    // In real time, such a run would take ten seconds, and its result would vary.
+    if clock == Clock::Virtual
+        && let Some(calls) = details.sample_operations()
+    {
+        config.messages.extend(usual_messages(&config, calls));
+    }
+    Ok(Box::new(Programs::new(config)))
+}
+
+/// Makes the program of a command absolute, and the arguments that name files in one of the `homes`: a node works in its data directory.
+fn locate(command: &mut [String], homes: &[PathBuf]) -> Result<(), String> {
+    let path = Vec::from_iter(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    for (place, word) in command.iter_mut().enumerate() {
+        let directories = if place == 0 && !word.contains('/') { &path } else { homes };
+        let mut files = directories.iter().map(|directory| directory.join(word.trim_start_matches("./")));
+        match files.find(|file| file.is_file()).and_then(|file| std::path::absolute(file).ok()) {
+            Some(file) => *word = file.display().to_string(),
+            None if place == 0 => {
+                let directory =
+                    homes.last().filter(|_| word.contains('/')).map(|home| home.display().to_string());
+                return Err(format!("there is no {word} in {}", directory.as_deref().unwrap_or("PATH")));
+            }
+            None => {}
+        }
+    }
+    Ok(())
+}
+
+/// Returns the kinds of messages that the nodes exchange in a short run that is the same for all seeds, so that `--swarm` can aim at them.
+fn usual_messages(config: &Config, calls: Box<dyn Generator>) -> Vec<MessageKind> {
+    static KNOWN: Mutex<BTreeMap<String, Vec<MessageKind>>> = Mutex::new(BTreeMap::new());
+
+    let names = config.options.names(3).unwrap_or_else(|_| config.names.clone());
+    let config = Config { names, home: None, messages: Vec::new(), rng: Rng::new(0), ..config.clone() };
+    let key = format!(
+        "{:?}",
+        (&config.command, &config.environment, &config.workload, &config.names, &config.options)
+    );
+
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    known.entry(key).or_insert_with(|| observe_messages(config, calls).unwrap_or_default()).clone()
+}
+
+/// Executes some operations one after the other. Returns the kinds of messages that they caused; `None` after an error.
+fn observe_messages(config: Config, mut calls: Box<dyn Generator>) -> Option<Vec<MessageKind>> {
+    let mut cluster = Programs::new(config);
+    cluster.record_messages();
+    cluster.start().ok()?;
+
+    let nodes = cluster.nodes();
+    for (process, node) in (0..TRIAL_OPERATIONS).map(ProcessId).zip(nodes.iter().cycle()) {
+        let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
+        if let GeneratorStep::Call { call, .. } = calls.next(&context) {
+            cluster.invoke(process, *node, call, TRIAL_PAUSE).ok()?;
+        }
+        while cluster.next(context.now + TRIAL_PAUSE).ok()?.is_some() {}
+    }
+
+    let kinds = BTreeSet::from_iter(cluster.take_messages().into_iter().map(|message| message.kind));
+    Some(Vec::from_iter(kinds))
+}

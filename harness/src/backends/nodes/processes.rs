@@ -1,0 +1,70 @@
+//! Nodes that are real processes, on any [`Platform`].
+
+use super::own_client::WithOwnClient;
+use crate::backends::Request;
+use cluster::{Cluster, HarnessError, System};
+use live::{LiveCluster, Platform};
+use std::path::PathBuf;
+use std::sync::Arc;
+use systems::internal::SystemSpec;
+use systems::{DefinedSystem, ReferenceSystem};
+
+/// Who starts the processes of the nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum StartedBy {
+    Tribunal,
+    /// The user's own containers or services.
+    Container,
+}
+
+/// Returns the cluster of a request. `program` is the program `tribunal`. `create` gets the system, the number of nodes, their
+/// directory and their seed, and chooses the platform.
+///
+/// # Errors
+/// If the directory is missing, or the clients of the definition cannot be prepared.
+pub fn cluster<G: Platform + 'static>(
+    request: &Request<'_>,
+    program: PathBuf,
+    started_by: StartedBy,
+    create: impl FnOnce(Arc<dyn System>, u16, PathBuf, u64) -> LiveCluster<G>,
+) -> Result<Box<dyn Cluster>, HarnessError> {
+    let system = system(request, program, started_by)?;
+
+    // Nodes run in their own directories, so the path must be absolute.
+    let missing = |error| HarnessError::new(format!("find the directory {}", request.home.display()), error);
+    let home = request.home.canonicalize().map_err(missing)?;
+    let cluster = create(system, request.nodes, home, request.rng.split("nodes").bits());
+
+    let disk_model = request.disk_model.unwrap_or_else(|| request.system.application().disk_model);
+    let cluster = cluster.with_spares(request.spares).with_disk_model(disk_model);
+    let cluster = if request.lossy_disks { cluster.with_lossy_disks() } else { cluster };
+    Ok(Box::new(match request.thread_delays {
+        Some(time) => cluster.with_thread_delays(time),
+        None => cluster,
+    }))
+}
+
+/// Returns how the nodes are started, and how clients connect to them.
+fn system(
+    request: &Request<'_>,
+    program: PathBuf,
+    started_by: StartedBy,
+) -> Result<Arc<dyn System>, HarnessError> {
+    let inner: Arc<dyn System> = match &request.system {
+        SystemSpec::Defined(definition) => Arc::new(
+            DefinedSystem::described(Arc::clone(definition), program, &request.run)?
+                .external(started_by == StartedBy::Container)
+                .expecting_clock_faults(request.clock_faults),
+        ),
+        SystemSpec::Protocol(info) => Arc::new(
+            ReferenceSystem::new(program, info.name.to_owned(), request.bug.map(|bug| bug.name().to_owned()))
+                .retrying(request.retry)
+                .with_timing(request.timing),
+        ),
+    };
+
+    Ok(match request.client.clone() {
+        Some((connect, calls)) => Arc::new(WithOwnClient { inner, connect, calls }),
+        None => inner,
+    })
+}

@@ -1,0 +1,112 @@
+//! `--on sim`: a deterministic simulation in virtual time, of protocols or of programs that speak Maelstrom's protocol.
+
+use super::interface::Words;
+use super::nodes::maelstrom_programs::{self, Clock};
+use super::{Backend, Cost, Deployed, Disks, Form, Properties, Request};
+use cluster::{Cluster, HarnessError};
+use linux::virtual_time::Supervisor;
+use protocols::catalog::{self, Visitor};
+use protocols::{Compaction, Options, Protocol};
+use serde::{Deserialize, Serialize};
+use sim::Simulation;
+use systems::internal::SystemSpec;
+
+/// The options of the simulator.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SimOptions {
+    /// Whether only what clients observe is checked, and not the protocol's invariants.
+    pub black_box: bool,
+    /// The number of log entries after which a node takes the next snapshot; `None` for 1000.
+    pub snapshot_every: Option<u64>,
+}
+
+impl Backend for SimOptions {
+    fn name(&self) -> &'static str {
+        "sim"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            replays_exactly: true,
+            is_simulated: true,
+            checks_invariants: !self.black_box,
+            runs_without_files: true,
+            runs_in_parallel: true,
+            cost: Cost::Low,
+            disks: Disks::Simulated,
+            ..Properties::PROCESSES
+        }
+    }
+
+    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+        if request.form() == Some(Form::Maelstrom) {
+            return maelstrom_programs::cluster(request, Clock::Virtual).map(Deployed::Cluster);
+        }
+
+        let name = request.system.name();
+        let simulator =
+            request.simulator.or_else(|| catalog::visit(name, SimulatorOfProtocol)).ok_or_else(|| {
+                let why = "the simulator runs only protocols of the reference node, such as raft";
+                HarnessError::new(format!("simulate {name}"), why).advise("Use --on netns or --on local.")
+            })?;
+        Ok(Deployed::Cluster(simulator(request, *self)))
+    }
+
+    fn forms(&self) -> &'static [Form] {
+        &[Form::Maelstrom, Form::OwnProtocol]
+    }
+
+    fn refuse(&self, system: &SystemSpec) -> Result<(), HarnessError> {
+        let refused = |why: String| HarnessError::new("use --on sim", why);
+        match (system, self.snapshot_every) {
+            (SystemSpec::Protocol(_), Some(0)) => {
+                Err(HarnessError::new("use --snapshot-every 0", format!("use 1 to {}", u64::MAX)))
+            }
+            (SystemSpec::Protocol(_), _) => Ok(()),
+            (SystemSpec::Defined(definition), _) if !definition.speaks_maelstrom() => {
+                let why =
+                    format!("the simulator runs only protocols of the reference node, not {}", system.name());
+                Err(refused(why).advise("Use --on netns or --on local."))
+            }
+            (_, Some(_)) => {
+                Err(HarnessError::new("use --snapshot-every", "it applies to protocols such as raft"))
+            }
+            (_, None) => Supervisor::check_support().map_err(|why| refused(why).advise("Use --on local.")),
+        }
+    }
+
+    fn add_words(&self, words: &mut Words) {
+        let SimOptions { black_box, snapshot_every } = *self;
+        words.if_some("--snapshot-every", snapshot_every);
+        words.flag("--black-box", black_box);
+    }
+}
+
+/// Creates the simulation of one protocol.
+pub type Simulator = fn(&Request<'_>, SimOptions) -> Box<dyn Cluster>;
+
+/// Creates a simulation of the protocol `P`.
+pub fn simulate<P: Protocol>(request: &Request<'_>, options: SimOptions) -> Box<dyn Cluster> {
+    let Request { nodes, spares, bug, retry, steady, timing, conditions, ref rng, .. } = *request;
+    let usual = Compaction::default();
+    let compaction =
+        options.snapshot_every.map_or(usual, |every| Compaction { every, keep: every / 2, ..usual });
+
+    let cluster =
+        Simulation::<P>::new(nodes, spares, Options { bug, compaction, timing }, rng).under(conditions);
+    let cluster = if steady { cluster.with_stable_delays(rng) } else { cluster };
+    let cluster = if options.black_box { cluster.without_invariants() } else { cluster };
+    Box::new(if retry { cluster.retrying() } else { cluster })
+}
+
+/// Returns the simulator of the protocol that the catalogue passes to it.
+struct SimulatorOfProtocol;
+
+impl Visitor for SimulatorOfProtocol {
+    type Out = Simulator;
+
+    fn visit<P: Protocol>(self) -> Simulator {
+        simulate::<P>
+    }
+}

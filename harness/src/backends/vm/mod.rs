@@ -1,0 +1,103 @@
+//! `--on vm`: network namespaces in a virtual machine in which time and randomness depend only on the seed.
+
+mod machine;
+
+use super::docker::EngineOptions;
+use super::interface::{Cleaned, Support, Words};
+use super::nodes::program;
+use super::{Backend, Cost, Deployed, Properties, Request, netns};
+use cluster::HarnessError;
+use machine::Machine;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// The options of a virtual machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VmOptions {
+    /// The kernel; `None` for the one that `TRIBUNAL_KERNEL` names, or else the newest one in `/boot`.
+    pub kernel: Option<PathBuf>,
+    /// The container image that takes the place of this machine's programs, if it names one.
+    pub engine: EngineOptions,
+}
+
+impl Backend for VmOptions {
+    fn name(&self) -> &'static str {
+        "vm"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            replays_exactly: true,
+            runs_in_parallel: true,
+            is_enclosed: true,
+            cost: Cost::High,
+            // An engine unpacks the image.
+            uses_infrastructure: self.engine.image.is_some(),
+            needs_namespaces: false,
+            ..netns::Netns.properties()
+        }
+    }
+
+    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+        // Refuses an image for a system that has none.
+        self.engine.for_system(&request.system, false)?;
+
+        // This cluster never starts: it only reports what its like in the machine can do.
+        let abilities = vm::abilities(netns::without_fault_checks(request)?.abilities());
+        let machine = Machine { options: self.clone(), system: request.system.clone().into(), abilities };
+        Ok(Deployed::Enclosure(Box::new(machine)))
+    }
+
+    fn engine(&self) -> Option<&EngineOptions> {
+        Some(&self.engine)
+    }
+
+    fn add_words(&self, words: &mut Words) {
+        if self.engine.image.is_some() {
+            self.engine.add_words(words);
+        }
+        words.path("--kernel", self.kernel.as_ref());
+    }
+
+    fn needs_trust(&self) -> Option<&'static str> {
+        let EngineOptions { command, program, image, .. } = &self.engine;
+        // The environment belongs to this machine.
+        let chooses_program = program.is_some() && *program != program::static_of_environment();
+
+        let options = [
+            (self.kernel.is_some(), "--kernel"),
+            (*command != EngineOptions::default().command, "--docker-command"),
+            (chooses_program, "--static-binary"),
+            (image.is_some(), "--image"),
+        ];
+        options.into_iter().find_map(|(is_used, option)| is_used.then_some(option))
+    }
+
+    fn make_portable(&mut self) {
+        self.kernel = None;
+        self.engine.make_portable();
+    }
+
+    fn complete_from_environment(&mut self) {
+        self.engine.complete_from_environment();
+    }
+
+    fn examine(&self, request: &Request<'_>, _: Option<u16>) -> Result<Vec<Support>, String> {
+        vm::check_available(self.kernel.as_deref()).map_err(|error| error.to_string())?;
+        Support::of(self.create(request))
+    }
+
+    fn clean(&self) -> Vec<Cleaned> {
+        match vm::remove_saved_machines() {
+            Ok(Some((count, cache))) if count > 0 => {
+                vec![Cleaned::Done(format!(
+                    "removed {count} saved virtual machines from {}",
+                    cache.display()
+                ))]
+            }
+            Ok(_) => Vec::new(),
+            Err(error) => vec![Cleaned::Failed(format!("cannot remove saved virtual machines: {error}"))],
+        }
+    }
+}

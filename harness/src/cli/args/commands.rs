@@ -1,0 +1,263 @@
+//! The commands of the program, each with all its options. Only [`parse`] reads a command line.
+//!
+//! Structs such as [`SweepArgs`] are public and exhaustive, so they cannot grow. A newer option is a further field of the variant.
+
+use super::maelstrom::MaelstromArgs;
+use super::mapping::MappingArgs;
+use super::of_runs::{Trust, trust};
+use super::targets::InfrastructureArgs;
+use super::{
+    BenchArgs, CheckArgs, CompareArgs, DoctorArgs, FaultArgs, InitArgs, ListArgs, MergeArgs, MoreInitArgs,
+    MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs, TestArgs, WardenArgs,
+    help, test,
+};
+use clap::builder::ArgPredicate;
+use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// Tests distributed systems: deploys a cluster, injects faults, records operations and checks their consistency
+#[derive(Debug, Parser)]
+#[command(name = "tribunal", version)]
+struct Program {
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// The subcommands of the program `tribunal`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Deploy a system, run a workload while faults are injected, and check the history
+    Test(Box<TestArgs>),
+    /// Check recorded runs and histories
+    #[command(arg = trust().help("Run the checks that the definition of a downloaded or copied run names"))]
+    Check {
+        #[command(flatten)]
+        args: CheckArgs,
+        #[command(flatten)]
+        mapping: MappingArgs,
+        #[command(flatten)]
+        trust: Trust,
+    },
+    /// Measure the speed of checkers or protocols
+    Bench(BenchArgs),
+    /// List systems, workloads, faults, targets, bugs and models
+    List {
+        #[command(flatten)]
+        args: ListArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Show which faults each target can inject here, and how to enable the others. With a definition: start its cluster
+    /// and execute the operations of each workload
+    Doctor {
+        #[command(flatten)]
+        args: DoctorArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Write an example of a system with its definition and its client, to replace by your own
+    #[command(mut_arg("directory", optional_with_compose))]
+    Init {
+        #[command(flatten)]
+        args: InitArgs,
+        #[command(flatten)]
+        more: MoreInitArgs,
+    },
+    /// Print the definition of a system
+    Show(ShowArgs),
+    /// Repeat a recorded run: exactly on sim and vm, with the same operations and faults elsewhere
+    Replay {
+        #[command(flatten)]
+        args: ReplayArgs,
+        #[command(flatten)]
+        trust: Trust,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Find the smallest run that still shows the anomaly of a recorded one
+    Shrink {
+        #[command(flatten)]
+        args: ShrinkArgs,
+        #[command(flatten)]
+        trust: Trust,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Run many tests: seeds, systems, workloads and bugs in all combinations
+    Sweep {
+        #[command(flatten)]
+        args: SweepArgs,
+        #[command(flatten)]
+        trust: Trust,
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        more: MoreSweepArgs,
+    },
+    /// Compare systems under the same operations and faults
+    Compare {
+        #[command(flatten)]
+        args: CompareArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Combine the results of the shards of a sweep
+    Merge {
+        #[command(flatten)]
+        args: MergeArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// List recorded runs with their verdicts and sizes, and delete old ones
+    Runs {
+        #[command(flatten)]
+        args: RunsArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Show all runs as web pages, also those in progress
+    Serve(ServeArgs),
+    /// Remove what killed runs left behind: mounts, containers, networks, images and files on hosts
+    Clean {
+        #[command(flatten)]
+        args: InfrastructureArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Run a test without checking its history (started in the virtual machines of `test --on vm`)
+    #[command(hide = true)]
+    Record(Box<TestArgs>),
+    /// Run as the first process of a virtual machine (started by `test --on vm`)
+    #[command(hide = true)]
+    Machine,
+    /// Run one reference node: the built-in implementation of protocols such as raft (started by `test`)
+    #[command(hide = true)]
+    Node(Box<node::NodeArgs>),
+    /// Run one node on this host and inject its faults (started by `test --on ssh` on another machine)
+    #[command(hide = true)]
+    Agent(agent::AgentArgs),
+    /// Write shell completions and manual pages into a directory (used by scripts/package)
+    #[command(hide = true)]
+    Generate {
+        /// Directory for the files
+        directory: PathBuf,
+    },
+    /// Run the processes of one node of a defined system (started by `test`)
+    #[command(hide = true)]
+    Supervise(systems::supervisor::SuperviseArgs),
+    /// Start a systemd unit, copy its log to standard output and exit when the unit ends (started by `supervise`)
+    #[command(hide = true)]
+    Unit(systems::supervisor::UnitArgs),
+    /// Wait for the process of `test` to exit and remove what it leaves behind (started by `test`)
+    #[command(hide = true)]
+    Warden(WardenArgs),
+    /// Start a system, print its addresses, and keep it running for `tribunal fault` until Ctrl-C
+    Up(Box<TestArgs>),
+    /// Inject faults into the cluster of `tribunal up`, or repair them
+    Fault {
+        #[command(flatten)]
+        args: FaultArgs,
+        #[command(flatten)]
+        output: Output,
+    },
+    /// Run the command line of Maelstrom, as does a link of that name
+    Maelstrom {
+        #[command(subcommand)]
+        command: MaelstromCommand,
+    },
+}
+
+// A doc comment here or on the variant would replace the description in the help.
+#[derive(Debug, Subcommand)]
+pub enum MaelstromCommand {
+    Test {
+        #[command(flatten)]
+        args: Box<MaelstromArgs>,
+        #[command(flatten)]
+        output: Output,
+    },
+}
+
+// The option of every command that reports something. A doc comment would replace the description of the command.
+#[derive(Debug, Clone, Copy, Default, PartialEq, clap::Args)]
+pub struct Output {
+    /// Print results as lines of JSON, and the usual text to standard error
+    #[arg(long)]
+    json: bool,
+}
+
+impl Command {
+    /// Returns whether standard output is reserved for lines of JSON.
+    pub fn wants_json(&self) -> bool {
+        match self {
+            Command::Test(args) | Command::Up(args) => args.output.json,
+            Command::List { output, .. }
+            | Command::Doctor { output, .. }
+            | Command::Replay { output, .. }
+            | Command::Shrink { output, .. }
+            | Command::Sweep { output, .. }
+            | Command::Compare { output, .. }
+            | Command::Merge { output, .. }
+            | Command::Runs { output, .. }
+            | Command::Clean { output, .. }
+            | Command::Fault { output, .. }
+            | Command::Maelstrom { command: MaelstromCommand::Test { output, .. } } => output.json,
+            _ => false,
+        }
+    }
+}
+
+fn optional_with_compose(directory: Arg) -> Arg {
+    directory.required(false).required_unless_present("compose").default_value_if(
+        "compose",
+        ArgPredicate::IsPresent,
+        ".",
+    )
+}
+
+/// Returns the whole command line of the program.
+pub fn command() -> clap::Command {
+    let adapted =
+        |command: clap::Command| if command.get_name() == "up" { test::for_up(command) } else { command };
+    help::laid_out(Program::command().mut_subcommands(adapted))
+}
+
+/// Parses the words of a command line, which begin with the name of the program.
+///
+/// # Errors
+/// If they are invalid, or request help or the version.
+pub fn parse(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
+    Ok(Program::from_arg_matches(&command().try_get_matches_from(words)?)?.command)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(line: &str) -> Command {
+        parse(["tribunal"].into_iter().chain(line.split(' '))).unwrap()
+    }
+
+    #[test]
+    fn every_command_that_has_the_option_prints_json() {
+        let lines = "test a,up a,fault a,list,doctor,replay a,shrink a,sweep a,compare a,merge a,runs,clean,maelstrom test --bin a";
+        for line in lines.split(',') {
+            assert!(!parsed(line).wants_json() && parsed(&format!("{line} --json")).wants_json(), "{line}");
+        }
+    }
+
+    #[test]
+    fn trust_is_given_only_by_its_option() {
+        let is_trusted = |line: &str| match parsed(line) {
+            Command::Check { trust, .. }
+            | Command::Replay { trust, .. }
+            | Command::Shrink { trust, .. }
+            | Command::Sweep { trust, .. } => trust.is_given,
+            other => panic!("{other:?}"),
+        };
+        for name in ["check", "replay", "shrink", "sweep"] {
+            assert!(!is_trusted(&format!("{name} a")) && is_trusted(&format!("{name} a --trust")), "{name}");
+        }
+    }
+}

@@ -1,0 +1,381 @@
+//! The names and the options of all targets, and the [`Target`] that they describe.
+
+use super::{REMOTE_DIR, SSH_PASSWORD_VARIABLE, STATIC_BINARY_VARIABLE};
+use crate::backends::ssh;
+use crate::spec::{EngineOptions, HostOptions, Secret, SimOptions, Target, VmOptions};
+use clap::ValueEnum;
+use clap::builder::{OsStringValueParser, StringValueParser, TypedValueParser};
+use cluster::HarnessError;
+use std::env;
+use std::path::PathBuf;
+
+/// The values of `--on`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum TargetName {
+    /// Network namespaces if available, otherwise local processes
+    Auto,
+    /// Deterministic simulation in virtual time
+    Sim,
+    /// Local processes; partitions and packet faults only for protocols of the built-in reference node, such as raft
+    Local,
+    /// Local processes in one network namespace each; the kernel injects partitions and packet faults
+    Netns,
+    /// As netns, but in a virtual machine in which time and randomness depend only on the seed
+    Vm,
+    /// Processes in one container each
+    Docker,
+    /// Processes on your hosts (--hosts)
+    Ssh,
+}
+
+impl TargetName {
+    /// Returns it as `--on` accepts it, such as `netns`.
+    pub fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// Returns the name of a target.
+    pub fn of(target: &Target) -> TargetName {
+        TargetName::from_str(target.name(), false).expect("--on accepts the name of every target")
+    }
+}
+
+/// The options of the targets that need only this machine. Only a test has all of them.
+#[derive(Debug, Clone, Default, PartialEq, clap::Args)]
+pub struct MachineArgs {
+    /// Linux kernel for --on vm [default: TRIBUNAL_KERNEL, or the newest in /boot]
+    #[arg(long, value_name = "FILE", help_heading = "Where it runs", hide_short_help = true)]
+    pub kernel: Option<PathBuf>,
+    /// Log entries after which a node takes the next snapshot (with --on sim) [default: 1000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), allow_negative_numbers = true, help_heading = "Where it runs", hide_short_help = true)]
+    pub snapshot_every: Option<u64>,
+    /// Check only what clients observe, not the protocol's invariants (with --on sim)
+    #[arg(long, help_heading = "Where it runs", hide_short_help = true)]
+    pub black_box: bool,
+}
+
+impl MachineArgs {
+    /// Returns these options, and the defaults of any others.
+    pub fn new(kernel: Option<PathBuf>, snapshot_every: Option<u64>, black_box: bool) -> MachineArgs {
+        MachineArgs { kernel, snapshot_every, black_box }
+    }
+}
+
+/// The options of the targets that use infrastructure, each under a heading of its own.
+#[derive(Debug, Clone, PartialEq, clap::Args)]
+pub struct InfrastructureArgs {
+    #[command(flatten)]
+    pub engine: EngineArgs,
+    #[command(flatten)]
+    pub ssh: SshArgs,
+}
+
+impl InfrastructureArgs {
+    /// Returns these options, and the defaults of any others.
+    pub fn new(engine: EngineArgs, ssh: SshArgs) -> InfrastructureArgs {
+        InfrastructureArgs { engine, ssh }
+    }
+}
+
+/// The options of `tribunal doctor` that choose targets.
+#[derive(Debug, Clone, clap::Args)]
+pub struct ExaminedArgs {
+    #[command(flatten)]
+    pub ssh: SshArgs,
+    #[command(flatten)]
+    pub engine: EngineArgs,
+    /// Examine only this target
+    #[arg(long, value_enum, value_name = "TARGET")]
+    pub on: Option<TargetName>,
+    /// Linux kernel for --on vm [default: TRIBUNAL_KERNEL, or the newest in /boot]
+    #[arg(long, value_name = "FILE")]
+    pub kernel: Option<PathBuf>,
+}
+
+impl ExaminedArgs {
+    pub fn options(&self) -> TargetOptions {
+        let ExaminedArgs { ssh, engine, kernel, on: _ } = self.clone();
+        TargetOptions {
+            machine: MachineArgs { kernel, ..MachineArgs::default() },
+            infrastructure: InfrastructureArgs { engine, ssh },
+        }
+    }
+}
+
+/// Options for nodes in containers (`--on docker`).
+#[derive(Debug, Clone, PartialEq, clap::Args)]
+pub struct EngineArgs {
+    /// Command of the container engine: docker, or one that accepts the same arguments
+    #[arg(
+        long,
+        default_value = "docker",
+        value_name = "COMMAND",
+        value_parser = StringValueParser::new().map(absolute), help_heading = "Containers")]
+    pub docker_command: String,
+    /// Static build of this program to run in containers, if this one is linked dynamically (see docs/guides/install.md)
+    #[arg(long, value_name = "FILE", env = STATIC_BINARY_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from), help_heading = "Containers")]
+    pub static_binary: Option<PathBuf>,
+    /// Use these running containers for --on docker, one per node, in this order. They get faults and repairs, but
+    /// are not created or removed (see docs/guides/docker.md)
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = "Containers")]
+    pub containers: Vec<String>,
+    /// Without a system: start the services of this Compose file and test them. With a system: use its running containers for
+    /// --on docker, as with --containers
+    #[arg(long, value_name = "FILE", conflicts_with = "containers", help_heading = "Containers")]
+    pub compose: Option<PathBuf>,
+    /// Image of the system under test for --on docker, instead of the one that its definition names, or for --on vm, instead
+    /// of the programs of this machine
+    #[arg(long, value_name = "NAME", help_heading = "Containers")]
+    pub image: Option<String>,
+}
+
+/// Options for nodes on other hosts (`--on ssh`).
+#[derive(Debug, Clone, PartialEq, clap::Args)]
+pub struct SshArgs {
+    /// File that lists the hosts for --on ssh, one per line (see docs/guides/ssh.md)
+    #[arg(long, alias = "nodes-file", value_name = "FILE", help_heading = "SSH")]
+    pub hosts: Option<PathBuf>,
+    /// Login name for hosts without one in the file [default: from ssh_config, or your own]
+    #[arg(long, value_name = "USER", help_heading = "SSH")]
+    pub ssh_user: Option<String>,
+    /// Port of sshd for hosts without one in the file [default: from ssh_config, or 22]
+    #[arg(long, value_name = "PORT", help_heading = "SSH")]
+    pub ssh_port: Option<u16>,
+    /// SSH client configuration; `none` for no file [default: ~/.ssh/config, then /etc/ssh/ssh_config]
+    #[arg(long, value_name = "FILE", help_heading = "SSH")]
+    pub ssh_config: Option<PathBuf>,
+    /// Private key to try first [default: keys of ssh-agent, then those in ~/.ssh]. The passphrase is read from the
+    /// terminal or TRIBUNAL_SSH_PASSPHRASE
+    #[arg(long, value_name = "FILE", help_heading = "SSH")]
+    pub key: Option<PathBuf>,
+    /// Password to try if no key is accepted
+    #[arg(long, env = SSH_PASSWORD_VARIABLE, hide_env_values = true, value_parser = ssh::ssh_password, help_heading = "SSH")]
+    pub password: Option<String>,
+    /// File of known host keys [default: ~/.ssh/known_hosts]
+    #[arg(long, value_name = "FILE", help_heading = "SSH")]
+    pub known_hosts: Option<PathBuf>,
+    /// Accept unknown host keys and add them to the known hosts; a changed key is still refused
+    #[arg(long, help_heading = "SSH")]
+    pub accept_new_hosts: bool,
+    /// Become root on the hosts with `sudo -n`
+    #[arg(long, help_heading = "SSH")]
+    pub sudo: bool,
+    /// Directory for Tribunal's files on each host, as an absolute path
+    #[arg(long, default_value = REMOTE_DIR, value_name = "DIR", help_heading = "SSH")]
+    pub remote_dir: String,
+}
+
+/// Makes the path of a command absolute, because other processes that clean up run it in other directories. A name without
+/// a slash stays as it is, and is looked up in `PATH`.
+fn absolute(command: String) -> String {
+    match std::path::absolute(&command) {
+        Ok(path) if command.contains('/') => path.display().to_string(),
+        _ => command,
+    }
+}
+
+impl EngineArgs {
+    pub(crate) fn options(&self) -> EngineOptions {
+        let EngineArgs { docker_command: command, static_binary: program, containers, compose, image } =
+            self.clone();
+        EngineOptions { command, program, image, containers, compose }
+    }
+}
+
+impl SshArgs {
+    /// Returns the options, with the `program` to copy to the hosts.
+    pub(crate) fn options(&self, program: Option<PathBuf>) -> HostOptions {
+        let SshArgs {
+            hosts,
+            ssh_user: user,
+            ssh_port: port,
+            ssh_config: config,
+            key,
+            password,
+            known_hosts,
+            accept_new_hosts,
+            sudo,
+            remote_dir,
+        } = self.clone();
+        let password = password.map(Secret::new);
+        HostOptions {
+            hosts,
+            user,
+            port,
+            config,
+            key,
+            password,
+            known_hosts,
+            accept_new_hosts,
+            sudo,
+            remote_dir,
+            program,
+        }
+    }
+}
+
+/// An option on the command line that applies only to another target than the chosen ones.
+#[derive(Debug, Clone, Copy)]
+pub struct MisplacedOption {
+    /// The option, such as `--hosts`.
+    pub flag: &'static str,
+    /// The target that it requires.
+    pub target: TargetName,
+    /// Whether version 0.1 accepted and ignored it. Users' scripts may contain it, so it causes only a warning.
+    pub was_ignored: bool,
+}
+
+/// The options of all targets, as one command line has them.
+pub struct TargetOptions {
+    pub machine: MachineArgs,
+    pub infrastructure: InfrastructureArgs,
+}
+
+impl TargetOptions {
+    /// Returns a target with those of the options that apply to it.
+    pub fn target(&self, name: TargetName) -> Target {
+        let MachineArgs { ref kernel, snapshot_every, black_box } = self.machine;
+        let InfrastructureArgs { engine, ssh } = &self.infrastructure;
+
+        match name {
+            TargetName::Auto => Target::Auto,
+            TargetName::Sim => Target::Sim(SimOptions { black_box, snapshot_every }),
+            TargetName::Local => Target::Local,
+            TargetName::Netns => Target::Netns,
+            TargetName::Vm => Target::Vm(VmOptions { kernel: kernel.clone(), engine: engine.options() }),
+            TargetName::Docker => Target::Docker(engine.options()),
+            TargetName::Ssh => Target::Ssh(ssh.options(engine.static_binary.clone())),
+        }
+    }
+
+    /// Returns whether there is an option that names the hosts, the containers or the engine of a target.
+    pub fn point_to(&self, name: TargetName) -> bool {
+        let InfrastructureArgs { engine, ssh } = &self.infrastructure;
+        match name {
+            TargetName::Ssh => ssh.hosts.is_some(),
+            TargetName::Docker => {
+                !engine.containers.is_empty() || engine.compose.is_some() || engine.docker_command != "docker"
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the targets that can be examined or cleaned with these options. Hosts are contacted only if they are named.
+    pub fn reachable(&self) -> Vec<TargetName> {
+        let is_reachable = |name: &TargetName| match name {
+            TargetName::Auto => false,
+            TargetName::Ssh => self.point_to(*name),
+            _ => true,
+        };
+        TargetName::value_variants().iter().copied().filter(is_reachable).collect()
+    }
+
+    /// Reads the files that list the nodes of these targets.
+    ///
+    /// # Errors
+    /// If one is invalid.
+    pub fn validate(&self) -> Result<(), HarnessError> {
+        self.reachable()
+            .into_iter()
+            .try_for_each(|name| self.target(name).backend().default_nodes().map(drop))
+    }
+
+    /// Returns the options that apply to none of the `targets`. Values from environment variables do not count, since they are set
+    /// for all runs.
+    pub fn misplaced(&self, targets: &[TargetName]) -> Vec<MisplacedOption> {
+        use TargetName::{Docker, Ssh, Vm};
+
+        // Destructured completely, so that the compiler reports a missing option.
+        let SshArgs {
+            hosts,
+            ssh_user,
+            ssh_port,
+            ssh_config,
+            key,
+            password,
+            known_hosts,
+            accept_new_hosts,
+            sudo,
+            remote_dir,
+        } = &self.infrastructure.ssh;
+        // A needless program does no harm: see `warn_without_effect`.
+        let EngineArgs { docker_command, static_binary: _, containers, compose, image } =
+            &self.infrastructure.engine;
+
+        // Virtual machines can have the files of an image.
+        let unpacks_image = image.is_some() && targets.contains(&Vm);
+        let options = [
+            (hosts.is_some(), "--hosts", Ssh, true),
+            (ssh_user.is_some(), "--ssh-user", Ssh, true),
+            (ssh_port.is_some(), "--ssh-port", Ssh, true),
+            (ssh_config.is_some(), "--ssh-config", Ssh, false),
+            (key.is_some(), "--key", Ssh, true),
+            (*password != env::var(SSH_PASSWORD_VARIABLE).ok(), "--password", Ssh, true),
+            (known_hosts.is_some(), "--known-hosts", Ssh, true),
+            (*accept_new_hosts, "--accept-new-hosts", Ssh, true),
+            (*sudo, "--sudo", Ssh, true),
+            (remote_dir != REMOTE_DIR, "--remote-dir", Ssh, true),
+            (!containers.is_empty(), "--containers", Docker, false),
+            (compose.is_some(), "--compose", Docker, false),
+            (docker_command != "docker" && !unpacks_image, "--docker-command", Docker, true),
+            (image.is_some() && !unpacks_image, "--image", Docker, false),
+            (self.machine.kernel.is_some(), "--kernel", Vm, false),
+        ];
+
+        let misplaced =
+            options.into_iter().filter(|(typed, _, target, _)| *typed && !targets.contains(target));
+        misplaced
+            .map(|(_, flag, target, was_ignored)| MisplacedOption { flag, target, was_ignored })
+            .collect()
+    }
+
+    /// Refuses the options that a test on this target would ignore.
+    ///
+    /// # Errors
+    /// If there is one.
+    pub fn refuse_misplaced(&self, on: TargetName) -> Result<(), HarnessError> {
+        let refused = |flag: &str, why: &str| Err(HarnessError::new(format!("use {flag}"), why));
+
+        if let Some(MisplacedOption { flag, target, .. }) = self.misplaced(&[on]).first() {
+            return refused(
+                flag,
+                &format!("it requires --on {}, but this run uses --on {}", target.name(), on.name()),
+            );
+        }
+        if self.machine.black_box && on != TargetName::Sim {
+            return refused("--black-box", "it requires --on sim; only there are invariants checked");
+        }
+        if self.machine.snapshot_every.is_some() && on != TargetName::Sim {
+            return refused("--snapshot-every", "it requires --on sim");
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::TestArgs;
+
+    #[test]
+    fn the_container_engine_is_found_from_every_directory() {
+        let here = std::env::current_dir().unwrap().join("bin/podman").display().to_string();
+        for (typed, command) in [("./bin/podman", here.as_str()), ("podman", "podman")] {
+            let args = TestArgs::parse(["test", "raft", "--docker-command", typed]).unwrap();
+            assert_eq!(args.infrastructure.engine.docker_command, command);
+        }
+    }
+
+    #[test]
+    fn every_target_has_one_name_in_options_backends_and_files() {
+        let options = TestArgs::parse(["test", "raft"]).unwrap().target_options();
+        for name in TargetName::value_variants() {
+            let target = options.target(*name);
+            assert_eq!(TargetName::of(&target), *name);
+
+            // Passwords are put into the serialised test under this name.
+            let stored = serde_json::to_value(&target).unwrap();
+            assert!(stored == target.name() || stored.get(target.name()).is_some(), "{stored}");
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The command line of `tribunal test` and `tribunal up`.
+
+use super::commands::{self, Command, Output};
+use super::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
+use super::{DEFAULT_RATE, STORE, TxnLength, store};
+use crate::spec::{Branch, passwords};
+use clap::Arg;
+use linux::disk::internal::DiskModel;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+use workloads::KeyDistribution;
+
+/// Arguments of `tribunal test`.
+#[derive(Debug, Clone, PartialEq, clap::Args)]
+#[command(after_help = "--help shows all options and examples.")]
+#[command(after_long_help = "Examples:
+  tribunal test raft
+      five real processes in network namespaces; 30 seconds of partitions, kills, pauses and packet faults
+  tribunal test raft --on sim --time-limit 60s --seed 7
+      the same in the simulator; the same seed repeats the run exactly
+  tribunal test raft --on sim --bug stale-local-reads
+      a cluster with a known bug: exit code 1 and an explanation of the anomaly
+  tribunal test raft --nemesis kill --nodes 3 --rate 1000 --time-limit 2m
+  tribunal test raft --nemesis partition:ring,kill:loop:primaries,kill@new-leader,clock:strobe
+      ring partitions, crash loops of the leader, kills of each newly elected leader, clocks that jump back and forth
+  tribunal test raft --on sim --swarm
+      each seed injects a different mix of faults")]
+pub struct TestArgs {
+    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, or a Compose file
+    pub system: String,
+    /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol, to VALUE; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]
+    pub set: Vec<String>,
+    /// Set the option KEY in the `[client]` section of the system's definition to VALUE; can be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::client_option, help_heading = "System", hide_short_help = true)]
+    pub client_option: Vec<String>,
+    /// Enable a known bug in the system (see `tribunal list bugs`)
+    #[arg(long, alias = "flaw", value_name = "NAME", help_heading = "System")]
+    pub bug: Option<String>,
+    /// Workload to run (see `tribunal list workloads`) [default: `commit` for atomic commitment protocols, otherwise the
+    /// first that the system supports]
+    #[arg(long, short, help_heading = "Workload")]
+    pub workload: Option<String>,
+    /// Consistency model to check (see `tribunal list workloads`) [default: the system's documented guarantee]
+    #[arg(long, value_name = "LEVEL", help_heading = "Workload")]
+    pub expect: Option<String>,
+    /// Number of keys in use at a time [default: the workload's]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000), allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
+    pub keys: Option<u32>,
+    /// Distribution of operations over keys: uniform, zipf or exponential [default: the workload's]
+    #[arg(long, value_name = "NAME", help_heading = "Workload", hide_short_help = true)]
+    pub key_dist: Option<KeyDistribution>,
+    /// Operations per key before a new key replaces it [default: the workload's]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
+    pub ops_per_key: Option<u32>,
+    /// Number of operations in a transaction: a number or a range such as 2-6 [default: 1-4]
+    #[arg(long, value_name = "N", value_parser = txn_length, help_heading = "Workload", hide_short_help = true)]
+    pub txn_length: Option<TxnLength>,
+    /// Lease of a lock; `0s` for locks that do not expire [default: 500ms]
+    #[arg(long, value_parser = lease, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
+    pub lease: Option<Duration>,
+    /// Repeat these operations (operations.json of another run) instead of generating new ones
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["keys", "key_dist", "ops_per_key", "txn_length", "lease"], help_heading = "Workload", hide_short_help = true)]
+    pub operations: Option<PathBuf>,
+    /// Number of concurrent clients, or a multiple of the number of nodes such as 2n [default: 2n]
+    #[arg(
+        long,
+        value_name = "N",
+        allow_negative_numbers = true,
+        help_heading = "Workload",
+        hide_short_help = true
+    )]
+    pub concurrency: Option<String>,
+    /// Operations per second of all clients together; 0 for no limit
+    #[arg(long, default_value_t = DEFAULT_RATE, value_name = "OPS", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
+    pub rate: f64,
+    /// Duration of the main phase, in which clients send operations and faults are injected
+    #[arg(long, default_value = "30s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload")]
+    pub time_limit: Duration,
+    /// Time after which a client gives up on one operation, and records its outcome as `info`. --time-limit is the length of
+    /// the test [default: 1s]
+    #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
+    pub timeout: Option<Duration>,
+    /// Retry unanswered and rejected operations on other nodes until --timeout
+    #[arg(long, help_heading = "Workload", hide_short_help = true)]
+    pub retry: bool,
+    /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target supports and the
+    /// system tolerates, except `damage` [default: those of partition, kill, pause and packets that `all` includes]
+    ///
+    /// After `:` an item can name a variant or the affected nodes: `partition:ring`, `kill:loop`, `pause:primaries`,
+    /// `partition:mute:n1+n3`. After `@` it can name the event that triggers it: `kill@new-leader`. See `tribunal
+    /// list nemeses` and docs/reference/faults.md.
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub nemesis: Option<String>,
+    /// Read faults, weights, times and limits from this file (see docs/reference/nemesis-file.md)
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "plan"], help_heading = "Faults", hide_short_help = true)]
+    pub nemesis_file: Option<PathBuf>,
+    /// Delay single threads of the nodes at random moments, so that others overtake them: shows races between threads (with
+    /// --on vm, netns or local)
+    #[arg(long, help_heading = "Faults", hide_short_help = true)]
+    pub delay_threads: bool,
+    /// Continue without requested faults that the target cannot inject; the report lists them
+    #[arg(long, help_heading = "Faults", hide_short_help = true)]
+    pub allow_missing: bool,
+    /// Follow this fault plan (plan.json of another run, or your own) instead of generating one
+    #[arg(
+        long,
+        value_name = "FILE",
+        conflicts_with = "nemesis",
+        help_heading = "Faults",
+        hide_short_help = true
+    )]
+    pub plan: Option<PathBuf>,
+    /// Average duration of a fault, and of the pause before the next fault of its kind [default: 5s]
+    #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Faults", hide_short_help = true)]
+    pub nemesis_interval: Option<Duration>,
+    /// Do not repair faults before the final reads
+    #[arg(long, help_heading = "Faults", hide_short_help = true)]
+    pub no_heal: bool,
+    /// Random seed [default: random]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Randomness")]
+    pub seed: Option<u64>,
+    /// Let the seed choose faults, workload, and the numbers of nodes, clients and keys, except where other flags set them
+    #[arg(long, conflicts_with = "plan", help_heading = "Randomness")]
+    pub swarm: bool,
+    /// From a time of the test on, continue with another seed: for faults, and for random delays of the simulator or random
+    /// numbers of the kernel (with --on sim or vm). `tribunal replay --branches` uses this
+    #[arg(
+        long,
+        value_name = "TIME:SEED",
+        value_delimiter = ',',
+        help_heading = "Randomness",
+        hide_short_help = true
+    )]
+    pub branch: Vec<Branch>,
+    /// Where to run the nodes
+    #[arg(long, value_enum, default_value = "auto", value_name = "TARGET", help_heading = "Where it runs")]
+    pub on: TargetName,
+    /// Number of nodes [default: 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster. With roles, such as app=3
+    #[arg(
+        long,
+        alias = "node-count",
+        value_name = "N",
+        allow_negative_numbers = true,
+        help_heading = "Where it runs"
+    )]
+    pub nodes: Option<u16>,
+    #[command(flatten)]
+    pub machine: MachineArgs,
+    /// Stop the main phase as soon as the verdict is certain to be invalid [default: only in CI]
+    #[arg(long, value_name = "YES", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking and output", hide_short_help = true)]
+    pub fail_fast: Option<bool>,
+    /// Directory for run directories
+    #[arg(long, default_value = STORE, value_name = "DIR", env = "TRIBUNAL_STORE", value_parser = store(), help_heading = "Checking and output")]
+    pub store: PathBuf,
+    /// Time limit for checking the history, which begins when --time-limit is over; after it the verdict is `unknown`
+    #[arg(long, default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Checking and output", hide_short_help = true)]
+    pub time_budget: Duration,
+    /// Keep the nodes' data directories even if the verdict is valid
+    #[arg(long, help_heading = "Checking and output", hide_short_help = true)]
+    pub keep_data: bool,
+    /// Print nothing if the verdict is valid
+    #[arg(long, short, help_heading = "Checking and output", hide_short_help = true)]
+    pub quiet: bool,
+    #[command(flatten)]
+    pub infrastructure: InfrastructureArgs,
+    #[command(flatten)]
+    pub output: Output,
+    /// Test suite or job that must succeed under faults, in place of a workload
+    #[arg(last = true, value_name = "COMMAND")]
+    pub command: Vec<String>,
+    /// Keep an operation open for this time after --timeout while its client goes on, and record an answer that still comes
+    /// [default: 0s; with --swarm, some seconds]
+    #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
+    pub late_answers: Option<Duration>,
+    /// What a disk keeps in a power cut: ext4, or posix for only what was synced [default: ext4, unless the definition chooses]
+    #[arg(long, value_parser = str::parse::<DiskModel>, value_name = "MODEL", help_heading = "Faults", hide_short_help = true)]
+    pub disk_model: Option<DiskModel>,
+}
+
+impl TestArgs {
+    /// Parses the words after `tribunal`, as suites and recorded runs have them.
+    ///
+    /// # Errors
+    /// If they are invalid, or those of another command.
+    pub fn parse(words: impl IntoIterator<Item = impl AsRef<str>>) -> Result<TestArgs, String> {
+        let words = words.into_iter().map(|word| OsString::from(word.as_ref()));
+        match commands::parse(["tribunal".into()].into_iter().chain(words))
+            .map_err(|error| error.to_string())?
+        {
+            Command::Test(args) => Ok(*args),
+            _ => Err("they are not options of `tribunal test`".to_owned()),
+        }
+    }
+
+    /// Returns the options of all targets.
+    pub fn target_options(&self) -> TargetOptions {
+        TargetOptions { machine: self.machine.clone(), infrastructure: self.infrastructure.clone() }
+    }
+}
+
+/// Turns the options of `test` into those of `up`, which plans no faults.
+pub fn for_up(up: clap::Command) -> clap::Command {
+    let is_unused = |option: &Arg| matches!(option.get_help_heading(), Some("Faults" | "Randomness"));
+    let command = "Command to run where clients run, such as a test suite that calls `tribunal fault`; the cluster ends with it";
+
+    // `mut_arg` also moves an option to the end, where the manual lists it.
+    up.after_long_help(None::<&str>)
+        .mut_args(|option| if is_unused(&option) { option.hide(true) } else { option })
+        .mut_arg("time_limit", |option| option.default_value("24h").help("Time after which the cluster ends"))
+        .mut_arg("workload", |option| option.help("Workload to run meanwhile [default: none]"))
+        .mut_arg("command", |option| option.help(command))
+        .mut_arg("late_answers", |option| option)
+        .mut_arg("json", |option| option)
+}
+
+/// Reads `4` or `1-4`.
+fn txn_length(text: &str) -> Result<TxnLength, String> {
+    let (least, most) = text.split_once('-').unwrap_or((text, text));
+    match (least.parse(), most.parse()) {
+        (Ok(least), Ok(most)) if 1 <= least && least <= most && most <= 100 => Ok(TxnLength(least, most)),
+        _ => Err(format!(
+            "{text:?} is not a transaction length: use a number or a range from 1 to 100, such as 4 or 1-4"
+        )),
+    }
+}
+
+/// Reads a duration in whole milliseconds.
+fn lease(text: &str) -> Result<Duration, String> {
+    let lease = nemesis::duration(text)?;
+    match lease.subsec_nanos() % 1_000_000 {
+        0 => Ok(lease),
+        _ => Err(format!("{text:?} is not a lease: use whole milliseconds, such as 500ms or 2s")),
+    }
+}

@@ -1,0 +1,221 @@
+//! The arguments of `tribunal test` in earlier versions. Their help, parsers and defaults are those of today's options.
+
+use super::args::{DEFAULT_CONCURRENCY, DEFAULT_TIMEOUT, EngineArgs, SshArgs, Target, TxnLength};
+use crate::cli::args as current;
+use crate::cli::args::targets::{InfrastructureArgs, MachineArgs};
+use crate::spec::Branch;
+use clap::error::ErrorKind;
+use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches, ValueEnum};
+use std::path::PathBuf;
+use std::time::Duration;
+use workloads::KeyDistribution;
+
+/// Defines the struct, its parser and its conversion from one list: each field with the function that reads it. Today's struct has
+/// those in `unchanged` under the same name and type.
+macro_rules! test_args {
+    (
+        unchanged { $($same:ident: $same_type:ty = $read_same:ident,)* }
+        of_targets { $($other:ident: $other_type:ty = $read_other:ident,)* }
+    ) => {
+        /// Arguments of `tribunal test`.
+        #[derive(Debug, Clone, PartialEq)]
+        pub struct TestArgs {
+            $(pub $same: $same_type,)*
+            $(pub $other: $other_type,)*
+            pub engine: EngineArgs,
+            pub ssh: SshArgs,
+        }
+
+        /// The ids of the options that have a field of their own.
+        const IDS: &[&str] = &[$(stringify!($same),)* $(stringify!($other),)*];
+
+        impl FromArgMatches for TestArgs {
+            fn from_arg_matches(matches: &ArgMatches) -> Result<TestArgs, Error> {
+                Ok(TestArgs {
+                    $($same: $read_same(matches, stringify!($same))?,)*
+                    $($other: $read_other(matches, stringify!($other))?,)*
+                    engine: EngineArgs::from_arg_matches(matches)?,
+                    ssh: SshArgs::from_arg_matches(matches)?,
+                })
+            }
+
+            fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+                $(update(&mut self.$same, matches, stringify!($same), $read_same)?;)*
+                $(update(&mut self.$other, matches, stringify!($other), $read_other)?;)*
+                self.engine.update_from_arg_matches(matches)?;
+                self.ssh.update_from_arg_matches(matches)
+            }
+        }
+
+        impl TestArgs {
+            /// Returns today's arguments, with the defaults of newer options.
+            pub(super) fn to_current(&self) -> current::TestArgs {
+                let args = self.clone();
+                current::TestArgs {
+                    $($same: args.$same,)*
+                    on: args.on.to_current(),
+                    machine: MachineArgs::new(args.kernel, args.snapshot_every, args.black_box),
+                    infrastructure: InfrastructureArgs::new(args.engine, args.ssh),
+                    output: Default::default(),
+                    command: Vec::new(),
+                    late_answers: None,
+                    disk_model: None,
+                }
+            }
+        }
+    };
+}
+
+test_args! {
+    unchanged {
+        system: String = one,
+        set: Vec<String> = many,
+        client_option: Vec<String> = many,
+        bug: Option<String> = optional,
+        workload: Option<String> = optional,
+        expect: Option<String> = optional,
+        keys: Option<u32> = optional,
+        key_dist: Option<KeyDistribution> = optional,
+        ops_per_key: Option<u32> = optional,
+        txn_length: Option<TxnLength> = optional,
+        lease: Option<Duration> = optional,
+        operations: Option<PathBuf> = optional,
+        concurrency: Option<String> = optional,
+        rate: f64 = one,
+        time_limit: Duration = one,
+        timeout: Option<Duration> = optional,
+        retry: bool = one,
+        nemesis: Option<String> = optional,
+        nemesis_file: Option<PathBuf> = optional,
+        delay_threads: bool = one,
+        allow_missing: bool = one,
+        plan: Option<PathBuf> = optional,
+        nemesis_interval: Option<Duration> = optional,
+        no_heal: bool = one,
+        seed: Option<u64> = optional,
+        swarm: bool = one,
+        branch: Vec<Branch> = many,
+        nodes: Option<u16> = optional,
+        fail_fast: Option<bool> = optional,
+        store: PathBuf = one,
+        time_budget: Duration = one,
+        keep_data: bool = one,
+        quiet: bool = one,
+    }
+    of_targets {
+        on: Target = target,
+        kernel: Option<PathBuf> = optional,
+        snapshot_every: Option<u64> = optional,
+        black_box: bool = one,
+    }
+}
+
+impl TestArgs {
+    /// Returns the value of `--concurrency`, or its default.
+    pub fn concurrency(&self) -> &str {
+        self.concurrency.as_deref().unwrap_or(DEFAULT_CONCURRENCY)
+    }
+
+    /// Returns the value of `--timeout`, or its default.
+    pub fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+}
+
+impl Args for TestArgs {
+    fn augment_args(command: Command) -> Command {
+        let today = current::TestArgs::augment_args(Command::new("test"));
+        SshArgs::augment_args(EngineArgs::augment_args(with_options_of(&today, command)))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        let today = current::TestArgs::augment_args_for_update(Command::new("test"));
+        SshArgs::augment_args_for_update(EngineArgs::augment_args_for_update(with_options_of(
+            &today, command,
+        )))
+    }
+}
+
+/// Adds the options that have a field. Newer ones could collide with those of a program that flattens the struct.
+fn with_options_of(today: &Command, command: Command) -> Command {
+    let options = today.get_arguments().filter(|option| IDS.contains(&option.get_id().as_str())).cloned();
+    let with_old_targets = |option: Arg| {
+        if option.get_id() == "on" { option.value_parser(clap::value_parser!(Target)) } else { option }
+    };
+
+    command
+        .args(options.map(with_old_targets))
+        .after_help(today.get_after_help().cloned().unwrap_or_default())
+        .after_long_help(today.get_after_long_help().cloned().unwrap_or_default())
+}
+
+fn optional<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Result<Option<T>, Error> {
+    Ok(matches.get_one(id).cloned())
+}
+
+fn one<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Result<T, Error> {
+    optional(matches, id)?
+        .ok_or_else(|| Error::raw(ErrorKind::MissingRequiredArgument, format!("{id} is missing")))
+}
+
+fn many<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Result<Vec<T>, Error> {
+    Ok(matches.get_many(id).into_iter().flatten().cloned().collect())
+}
+
+/// Reads the name as it was typed, because matches of `args::command` have today's type.
+fn target(matches: &ArgMatches, id: &str) -> Result<Target, Error> {
+    let name = matches.get_raw(id).into_iter().flatten().next().unwrap_or_default();
+    Target::from_str(&name.to_string_lossy(), false).map_err(|why| Error::raw(ErrorKind::InvalidValue, why))
+}
+
+fn update<T>(
+    field: &mut T,
+    matches: &ArgMatches,
+    id: &str,
+    read: fn(&ArgMatches, &str) -> Result<T, Error>,
+) -> Result<(), Error> {
+    if matches.contains_id(id) {
+        *field = read(matches, id)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compat::args;
+    use clap::Parser;
+
+    fn test_of(parsed: args::Args) -> TestArgs {
+        let args::Command::Test(test) = parsed.command else { panic!("{parsed:?}") };
+        *test
+    }
+
+    #[test]
+    fn a_command_line_means_the_same_with_the_old_types() {
+        let line = "tribunal test kv.toml --set a=1 --set b=2 --on vm --kernel linux --black-box --image kv --sudo --rate 5 \
+                    --branch 1s:2,3s:4 --fail-fast --key-dist zipf";
+        let words = || line.split(' ');
+        let today = current::TestArgs::parse(words().skip(1)).unwrap();
+
+        let old = test_of(args::Args::parse_from(words()));
+        assert_eq!(old.to_current(), today);
+        assert_eq!(
+            test_of(args::Args::from_arg_matches(&args::command().get_matches_from(words())).unwrap()),
+            old
+        );
+    }
+
+    #[test]
+    fn newer_options_are_refused_and_not_dropped() {
+        assert!(args::Args::try_parse_from(["tribunal", "test", "raft", "--late-answers", "1s"]).is_err());
+    }
+
+    #[test]
+    fn an_update_keeps_what_it_does_not_name() {
+        let mut parsed = args::Args::parse_from(["tribunal", "test", "raft", "--seed", "1", "--keys", "2"]);
+        parsed.update_from(["tribunal", "test", "--seed", "3"]);
+        let test = test_of(parsed);
+        assert_eq!((test.system.as_str(), test.seed, test.keys), ("raft", Some(3), Some(2)));
+    }
+}

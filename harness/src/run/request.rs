@@ -1,0 +1,76 @@
+//! Derives from a test what its backend must know.
+
+use super::assembly::Assembly;
+use crate::backends::Request;
+use crate::backends::interface::Details;
+use crate::spec::protocol_settings::ProtocolSettings;
+use crate::spec::{faults, programs, setup};
+use crate::store::portable;
+use cluster::HarnessError;
+use history::{MessageKind, Rng};
+use std::path::{Path, PathBuf};
+use systems::drivers::RunFacts;
+use systems::internal::SystemSpec;
+use workloads::own::NONE;
+use workloads::{Generator, Settings};
+
+impl Assembly {
+    /// Describes the cluster of the test. `run` is its run directory, unless it runs without files.
+    ///
+    /// # Errors
+    /// If a setting of the protocol is invalid.
+    pub fn request(&self, run: Option<&Path>) -> Result<Request<'_>, HarnessError> {
+        let (spec, workload) = (&self.test.spec, &self.workload);
+        let ProtocolSettings { timing, conditions } = ProtocolSettings::of(spec, &self.system)?;
+
+        Ok(Request {
+            system: self.system.clone(),
+            nodes: self.nodes,
+            names: &self.application.nodes,
+            spares: self.spares,
+            home: run.map(Path::to_owned).unwrap_or_default(),
+            bug: self.bug,
+            retry: spec.retry,
+            timing,
+            conditions,
+            steady: spec.operations.is_some(),
+            rng: Rng::new(self.seed).split("cluster"),
+            lossy_disks: faults::needs_lossy_disks(spec),
+            disk_model: spec.disk_model,
+            clock_faults: faults::may_change_clocks(spec),
+            thread_delays: spec.delay_threads.then_some(spec.time_limit),
+            simulator: self.test.protocol.map(|(_, simulator)| simulator),
+            client: self.test.client.clone().map(|connect| (connect, workload.calls.clone())),
+            run: RunFacts { workload: Some(workload.name.to_owned()), seed: Some(self.seed) },
+            clients: Some(if workload.name == NONE { 0 } else { self.concurrency }),
+            first_read: workload.first_read(),
+            // Only the report page shows them.
+            records_messages: run.is_some(),
+            measures_resources: self.test.measures_resources,
+            details: Some(self),
+        })
+    }
+}
+
+impl Details for Assembly {
+    fn named_messages(&self) -> Vec<MessageKind> {
+        programs::named_messages(&self.test.spec.faults)
+    }
+
+    fn sample_operations(&self) -> Option<Box<dyn Generator>> {
+        let spec = Some(&self.test.spec).filter(|spec| spec.swarm)?;
+
+        // Without what the seed has drawn.
+        let settings =
+            Settings { rate: None, keys: None, txn_length: None, ..setup::settings(spec, &self.system) };
+        Some(programs::workload(spec).ok()?.workload(&settings, None, Rng::new(0)).ok()?.main)
+    }
+
+    fn scripts_in(&self, directory: &Path) -> Vec<PathBuf> {
+        let SystemSpec::Defined(definition) = &self.system else { return Vec::new() };
+        portable::scripts(&definition.source, directory)
+            .into_keys()
+            .map(|name| directory.join(name))
+            .collect()
+    }
+}
