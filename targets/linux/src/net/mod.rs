@@ -54,4 +54,5 @@ pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 pub mod internal {
     pub use super::isolated_process::replace_file;
     pub use super::silence::Silence;
+    pub use super::tcp_sockets::{TcpSocket, TcpSockets};
 }

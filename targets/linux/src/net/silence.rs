@@ -14,7 +14,7 @@
 use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
 use super::table::{Chain, Comparison, Family, Header, Hook, Property, Rule, Set, Table, Verdict};
-use super::tcp_sockets::TcpSocket;
+use super::tcp_sockets::{TcpSocket, TcpSockets};
 use crate::process;
 use std::collections::BTreeSet;
 use std::fs;
@@ -81,7 +81,7 @@ impl Silence {
         });
         silence.table.insert(&keys, "cut off the peers")?;
 
-        let own = OwnSockets::of(pid, TcpSocket::all(&mut open(network, libc::NETLINK_SOCK_DIAG)?)?);
+        let own = OwnSockets::of(pid, TcpSockets::of(network)?.all()?);
         let ports = own.ports.iter().map(|port| port.to_be_bytes().to_vec()).collect();
         silence.table.insert(&[(PORTS, ports)], "silence the ports")?;
         Ok(Silence { own: Some(own), ..silence })
@@ -113,11 +113,11 @@ impl Silence {
     /// # Errors
     /// If the kernel cannot destroy sockets (`CONFIG_INET_DIAG_DESTROY`). The silence ends all the same.
     pub fn end(self) -> Result<(), NetError> {
-        let mut diag = open(&self.network, libc::NETLINK_SOCK_DIAG)?;
+        let mut sockets = TcpSockets::of(&self.network)?;
         let is_left = |socket: &&TcpSocket| {
             socket.inode == 0 && self.own.as_ref().is_none_or(|own| own.contains(socket))
         };
-        TcpSocket::all(&mut diag)?.iter().filter(is_left).try_for_each(|socket| socket.destroy(&mut diag))
+        sockets.all()?.iter().filter(is_left).try_for_each(|socket| sockets.destroy(socket).map(drop))
     }
 }
 

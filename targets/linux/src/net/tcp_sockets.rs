@@ -1,12 +1,15 @@
 //! Lists and destroys the TCP sockets of a network namespace (sock_diag(7)).
 
 use super::message::Message;
+use super::namespace::Namespace;
 use super::netlink::{NetError, Socket};
+use std::net::IpAddr;
 
 /// `SOCK_DIAG_BY_FAMILY` and `SOCK_DESTROY` of `linux/sock_diag.h`.
 const LIST: u16 = 20;
 const DESTROY: u16 = 21;
 /// States of `linux/tcp_states.h`.
+const ESTABLISHED: u8 = 1;
 const TIME_WAIT: u8 = 6;
 const LISTEN: u8 = 10;
 
@@ -15,7 +18,7 @@ type SocketId = [u8; 48];
 
 /// A TCP socket, as the kernel lists it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TcpSocket {
+pub struct TcpSocket {
     family: u8,
     state: u8,
     id: SocketId,
@@ -23,18 +26,56 @@ pub(super) struct TcpSocket {
     pub inode: u32,
 }
 
-impl TcpSocket {
-    /// Returns all TCP sockets in the network namespace of `diag`, a socket of the family `NETLINK_SOCK_DIAG`.
-    pub fn all(diag: &mut Socket) -> Result<Vec<TcpSocket>, NetError> {
+/// The TCP sockets of a network namespace.
+#[derive(Debug)]
+pub struct TcpSockets(Socket);
+
+impl TcpSockets {
+    /// Connects to the kernel in that namespace.
+    ///
+    /// # Errors
+    /// If the kernel refuses.
+    pub fn of(network: &Namespace) -> Result<TcpSockets, NetError> {
+        let socket = network.inside(|| Socket::open(libc::NETLINK_SOCK_DIAG)).and_then(|socket| socket);
+        socket
+            .map(TcpSockets)
+            .map_err(|error| NetError::new("open a netlink socket in a network namespace", error))
+    }
+
+    /// Returns all of them.
+    ///
+    /// # Errors
+    /// If the kernel cannot list sockets.
+    pub fn all(&mut self) -> Result<Vec<TcpSocket>, NetError> {
         let mut sockets = Vec::new();
         for family in [libc::AF_INET as u8, libc::AF_INET6 as u8] {
             let flags = libc::NLM_F_REQUEST | libc::NLM_F_DUMP;
-            let listed = diag.list(request(LIST, flags, family, &[0; 48], "list the TCP sockets"))?;
+            let listed = self.0.list(request(LIST, flags, family, &[0; 48], "list the TCP sockets"))?;
             sockets.extend(listed.iter().filter_map(|message| TcpSocket::parse(message)));
         }
         Ok(sockets)
     }
 
+    /// Removes a socket from the kernel, with all data that it has not sent. The kernel sends a reset. Returns false if the socket has
+    /// ended by itself since it was listed.
+    ///
+    /// # Errors
+    /// If the kernel cannot destroy sockets (`CONFIG_INET_DIAG_DESTROY`).
+    pub fn destroy(&mut self, socket: &TcpSocket) -> Result<bool, NetError> {
+        let flags = libc::NLM_F_REQUEST | libc::NLM_F_ACK;
+        let message = request(DESTROY, flags, socket.family, &socket.id, "destroy a TCP socket");
+        match self.0.request_all(vec![message]) {
+            Err(refused) if matches!(refused.source.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {
+                Ok(false)
+            }
+            // Older kernels cannot destroy these, and they send nothing by themselves.
+            Err(_) if socket.state == TIME_WAIT => Ok(false),
+            other => other.map(|()| true),
+        }
+    }
+}
+
+impl TcpSocket {
     /// Reads a `struct inet_diag_msg`.
     fn parse(message: &[u8]) -> Option<TcpSocket> {
         let ([family, state, ..], rest) = message.split_first_chunk::<4>()?;
@@ -47,6 +88,15 @@ impl TcpSocket {
         u16::from_be_bytes([self.id[0], self.id[1]])
     }
 
+    /// Returns the address of the other end, if the connection is established. That of IPv4 is the same on sockets of both families.
+    pub fn peer(&self) -> Option<IpAddr> {
+        let address = self.id.get(20..).filter(|_| self.state == ESTABLISHED)?;
+        Some(match i32::from(self.family) {
+            libc::AF_INET => IpAddr::from(*address.first_chunk::<4>()?),
+            _ => IpAddr::from(*address.first_chunk::<16>()?).to_canonical(),
+        })
+    }
+
     /// Returns whether the socket accepts connections.
     pub fn listens(&self) -> bool {
         self.state == LISTEN
@@ -55,21 +105,6 @@ impl TcpSocket {
     /// Returns whether both are the same socket, perhaps listed at different times.
     pub fn is(&self, other: &TcpSocket) -> bool {
         self.id == other.id
-    }
-
-    /// Removes the socket from the kernel, with all data that it has not sent. The kernel sends a reset.
-    pub fn destroy(&self, diag: &mut Socket) -> Result<(), NetError> {
-        let flags = libc::NLM_F_REQUEST | libc::NLM_F_ACK;
-        let message = request(DESTROY, flags, self.family, &self.id, "destroy a TCP socket");
-        match diag.request_all(vec![message]) {
-            // It has ended by itself since it was listed.
-            Err(refused) if matches!(refused.source.raw_os_error(), Some(libc::ENOENT | libc::ESTALE)) => {
-                Ok(())
-            }
-            // Older kernels cannot destroy these, and they send nothing by themselves.
-            Err(_) if self.state == TIME_WAIT => Ok(()),
-            other => other,
-        }
     }
 }
 
