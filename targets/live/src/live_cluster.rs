@@ -14,6 +14,7 @@ use crate::worker::{self, Job};
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,
 };
+use history::internal::{self, End};
 use history::{Call, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::internal::DiskModel;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -67,7 +68,7 @@ struct Running {
     injector: Arc<Injector>,
     lost_hosts: Arc<LostHosts>,
     events: mpsc::Receiver<ClusterEvent>,
-    faults: UnboundedSender<Fault>,
+    faults: UnboundedSender<internal::Fault>,
     /// The tasks that inject faults, reconnect lost hosts, and restart nodes.
     tasks: [JoinHandle<()>; 3],
     workers: BTreeMap<ProcessId, UnboundedSender<Job>>,
@@ -166,112 +167,25 @@ impl<G> LiveCluster<G> {
         self.running.as_mut().ok_or_else(|| HarnessError::new(doing, "the cluster is not running"))
     }
 
+    /// Refuses a fault with a node or a link that this cluster does not have.
     fn check_nodes(&self, fault: &Fault) -> Result<(), HarnessError> {
-        let unknown = match fault {
-            Fault::Cut { links, .. } | Fault::Impair { links, .. } => {
-                let ends = links.iter().flat_map(|link| [link.from, link.to]);
-                let selves = links.iter().filter(|link| link.from == link.to).map(|link| link.from);
-                let is_side = |end: &NodeId| *end == NodeId::CLIENTS && matches!(fault, Fault::Cut { .. });
-                selves.chain(ends.filter(|node| !self.nodes.contains(node) && !is_side(node))).next()
-            }
-            Fault::Kill { nodes }
-            | Fault::Terminate { nodes }
-            | Fault::Crash { nodes, .. }
-            | Fault::Start { nodes }
-            | Fault::Pause { nodes }
-            | Fault::Resume { nodes }
-            | Fault::Skew { nodes, .. }
-            | Fault::Sicken { nodes, .. }
-            | Fault::Press { nodes, .. }
-            | Fault::Damage { nodes, .. } => nodes.iter().copied().find(|node| !self.nodes.contains(node)),
-            Fault::Members { join, leave } => {
-                join.iter().chain(leave).copied().find(|node| !self.nodes.contains(node))
-            }
-            Fault::Repair { .. } => None,
-        };
-        match unknown {
-            Some(node) => {
-                let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
-                let why = match self.nodes.contains(&node) {
-                    true => format!("it names a link from {node} to itself"),
-                    false => format!("{node} is not a node of this cluster ({})", nodes.join(" ")),
-                };
-                Err(HarnessError::new(format!("inject {fault}"), why))
-            }
-            None => Ok(()),
+        let refused = |why: String| Err(HarnessError::new(format!("inject {fault}"), why));
+
+        let links =
+            if let Fault::Cut { links, .. } | Fault::Impair { links, .. } = fault { &links[..] } else { &[] };
+        if let Some(link) = links.iter().find(|link| link.from == link.to) {
+            return refused(format!("it names a link from {} to itself", link.from));
         }
-    }
-}
-
-impl<G: Platform> LiveCluster<G> {
-    /// Sets up the hosts, and starts the tasks that inject faults and restore nodes. Starts no node.
-    fn set_up(&self, rng: &Rng) -> Result<Running, HarnessError> {
-        let (runtime, hosts) = self.platform.set_up(&self.nodes, self.system.framing(), rng)?;
-
-        let (sender, events) = mpsc::channel();
-        let system = Arc::clone(&self.system);
-        let nodes = (&self.nodes[..], &self.spares[..]);
-        let cluster =
-            ClusterState::set_up(system, hosts, nodes, &self.directory, rng, self.records_messages, sender)?;
-        let cluster = Arc::new(cluster);
-        if self.measures_resources {
-            cluster.nodes.values().for_each(|node| node.count_syncs());
+        if matches!(fault, Fault::Impair { .. })
+            && links.iter().any(|link| link.ends().contains(&End::Clients))
+        {
+            return refused("the links of clients can only be cut".to_owned());
         }
 
-        let injector = Arc::new(Injector::new(Arc::clone(&cluster), rng));
-        let (faults, requests) = unbounded_channel();
-
-        let lost_hosts = Arc::new(LostHosts::new(Arc::clone(&injector)));
-        let (lost_sender, lost_nodes) = unbounded_channel();
-        cluster.hosts.report_lost_hosts(lost_sender);
-
-        let tasks = [
-            runtime.spawn(faults::serve(Arc::clone(&injector), requests)),
-            runtime.spawn(faults::processes::restart_exited(Arc::clone(&injector))),
-            runtime.spawn(Arc::clone(&lost_hosts).reconnect(lost_nodes)),
-        ];
-        Ok(Running {
-            runtime,
-            cluster,
-            injector,
-            lost_hosts,
-            events,
-            faults,
-            tasks,
-            workers: BTreeMap::new(),
-            thread_delays: None,
-            triggers: Default::default(),
+        fault.victims().into_iter().find(|node| !self.nodes.contains(node)).map_or(Ok(()), |node| {
+            let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
+            refused(format!("{node} is not a node of this cluster ({})", nodes.join(" ")))
         })
-    }
-
-    /// Mounts the disks, and starts nodes and clients. After an error, the cluster must be stopped.
-    fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
-        // A platform without lossy disks reports crash and disk faults as unavailable.
-        let has_lossy_disks = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
-        let (disk_model, thread_delays) = (self.disk_model, self.thread_delays);
-        let (first_read, clients) = (self.first_read.take(), self.clients);
-        let running = self.running("start the cluster")?;
-        let (cluster, injector) = (Arc::clone(&running.cluster), &running.injector);
-
-        let mounted = if has_lossy_disks { injector.mount_disks() } else { Ok(()) };
-        let mounted = mounted.and_then(|()| injector.lossy_disks.set_model(disk_model));
-        running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
-
-        // On a thread of the runtime, because this one may be in another network namespace than the nodes.
-        let started = running.runtime.spawn(async move {
-            mounted?;
-            cluster.start(first_read).await?;
-            worker::start_clients(&cluster, clients).await;
-            Ok(())
-        });
-        let started = running.runtime.block_on(started);
-        let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
-        // If a disk has failed, that is why the nodes did not start.
-        started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
-
-        let start_delays = |time| ThreadDelays::start(&running.cluster, rng.split("delays"), time);
-        running.thread_delays = thread_delays.map(start_delays).transpose()?;
-        Ok(())
     }
 }
 
@@ -348,6 +262,13 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         Abilities { calls: self.system.serves(), faults, messages: Vec::new() }
     }
 
+    fn named_faults(&self) -> cluster::internal::NamedFaults {
+        faults::MECHANISMS
+            .iter()
+            .map(|mechanism| (mechanism.kind, (mechanism.check)(&self.platform)))
+            .collect()
+    }
+
     fn primaries(&self) -> Vec<NodeId> {
         self.running.as_ref().map_or_else(Vec::new, |running| running.cluster.primaries())
     }
@@ -417,7 +338,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
         self.check_nodes(&fault)?;
-        let sent = self.running("inject a fault")?.faults.send(fault);
+        let sent = self.running("inject a fault")?.faults.send(fault.into());
         sent.map_err(|fault| {
             let why = "the task that injects faults has ended; please report this bug";
             HarnessError::new(format!("inject {}", fault.0), why)

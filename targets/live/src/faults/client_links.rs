@@ -1,15 +1,14 @@
 //! Cuts the links between clients and nodes, by a packet filter in the network namespace of each node.
 
 use super::Injector;
+use super::namespaces::{clients_of, network_of};
 use crate::link::{LinkCondition, LinkCounts};
-use crate::network::{Network, TrafficUnit, local_addresses};
+use crate::network::{Network, TrafficUnit};
 use crate::platform::PORTS;
+use history::internal::End;
 use history::{Link, NodeId};
-use linux::net::{ClientFilter, Namespace};
+use linux::net::ClientFilter;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::{MutexGuard, PoisonError};
 
 /// The links of clients that are or were cut.
@@ -26,12 +25,15 @@ pub struct AllLinks<'c>(pub &'c Injector);
 
 /// Returns the links of a node's requests and replies.
 fn links_of(node: NodeId) -> [Link; 2] {
-    [Link { from: NodeId::CLIENTS, to: node }, Link { from: node, to: NodeId::CLIENTS }]
+    [Link::between(End::Clients, End::Node(node)), Link::between(End::Node(node), End::Clients)]
 }
 
 /// Returns the node at the other end of a link of clients; `None` for other links.
 fn node_of(link: &Link) -> Option<NodeId> {
-    (link.from.max(link.to) == NodeId::CLIENTS).then_some(link.from.min(link.to))
+    match link.ends() {
+        [End::Clients, other] | [other, End::Clients] => other.node(),
+        _ => None,
+    }
 }
 
 impl AllLinks<'_> {
@@ -52,7 +54,7 @@ impl AllLinks<'_> {
         let cuts = links_of(node).map(|link| state.cut.contains(&link));
         let failed = |why: String| format!("cannot cut {node} off from its clients: {why}");
         if cuts != [false; 2]
-            && let Some(network) = self.network_of(node).map_err(|why| failed(why.to_string()))?
+            && let Some(network) = network_of(&self.0.cluster, node).map_err(|why| failed(why.to_string()))?
         {
             let clients = clients_of(&network).map_err(|why| failed(why.to_string()))?;
             let filter = ClientFilter::install(&network, &clients, cuts, PORTS.control);
@@ -60,44 +62,6 @@ impl AllLinks<'_> {
         }
         Ok(())
     }
-
-    /// Opens the network namespace of a node; `None` if it is down.
-    fn network_of(&self, node: NodeId) -> io::Result<Option<Namespace>> {
-        let shared = || io::Error::other("it has no network namespace of its own on this machine");
-        if !self.0.cluster.hosts.has_own_networks() {
-            return Err(shared());
-        }
-        let pid = || {
-            self.0
-                .cluster
-                .nodes
-                .get(&node)?
-                .state(|state| Some(state.process.as_ref()?.pid).filter(|_| state.runs()))
-        };
-        let Some(process) = pid() else { return Ok(None) };
-        let name = |of: &str| fs::read_link(format!("/proc/{of}/ns/net")).ok();
-        let (network, its) =
-            (Namespace::of_process(process.as_raw().cast_unsigned()), name(&process.to_string()));
-        match its {
-            // The id may have become that of another process.
-            _ if its.is_none() || pid() != Some(process) => Ok(None),
-            _ if its == name("self") || its == name("thread-self") => Err(shared()),
-            _ => network.map(Some),
-        }
-    }
-}
-
-/// Returns the addresses from which this thread reaches a network namespace.
-fn clients_of(network: &Namespace) -> io::Result<Vec<Ipv4Addr>> {
-    let source = |to: IpAddr| {
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-        // This sends nothing.
-        socket.connect((to, 9)).ok()?;
-        if let IpAddr::V4(address) = socket.local_addr().ok()?.ip() { Some(address) } else { None }
-    };
-    let sources: BTreeSet<Ipv4Addr> =
-        network.inside(local_addresses)??.into_iter().filter_map(source).collect();
-    Ok(Vec::from_iter(sources))
 }
 
 impl Network for AllLinks<'_> {

@@ -11,6 +11,7 @@ pub(crate) mod disks;
 mod injector;
 mod links;
 mod members;
+mod namespaces;
 pub(crate) mod own;
 pub mod processes;
 pub(crate) mod resource_limits;
@@ -19,8 +20,10 @@ pub(crate) mod thread_delays;
 
 pub use injector::Injector;
 
+use crate::platform::Platform;
 use cluster::ClusterEvent;
-use history::{Evidence, Fault, FaultKind, Injection};
+use history::internal::{Fault, Kind, OpenFault};
+use history::{Evidence, Fault as Basic, FaultKind, Injection};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,63 +35,89 @@ use tokio::time::sleep;
 /// changes, the fault is already injected or repaired when a function returns this.
 type PendingResult = Pin<Box<dyn Future<Output = Injection> + Send>>;
 
+/// How faults of a kind are injected that histories record as open data. The kind is described in the crate `nemesis`.
+pub struct Mechanism {
+    /// The name of the kind.
+    pub kind: &'static str,
+    /// Checks that a platform can have such faults. The error says why not, and what to do.
+    pub check: fn(&dyn Platform) -> Result<(), String>,
+    inject: fn(&Arc<Injector>, OpenFault) -> PendingResult,
+    repair: fn(&Arc<Injector>) -> PendingResult,
+}
+
+/// The mechanism for each such kind.
+pub const MECHANISMS: &[Mechanism] = &[];
+
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.
 pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<Fault>) {
     while let Some(fault) = faults.recv().await {
-        let observation = inject(&injector, &fault).await;
+        let observation = inject(&injector, fault.clone()).await;
         let events = injector.cluster.events.clone();
         tokio::spawn(async move {
             let result = observation.await;
             // If the receiver is gone, the run is over.
-            let _over = events.send(ClusterEvent::Injected { fault, result });
+            let _over = events.send(ClusterEvent::Injected { fault: fault.into(), result });
         });
     }
 }
 
 /// Injects or repairs a fault.
-async fn inject(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
-    if let Some(fault) = fault.as_own() {
-        return own::apply(injector, fault);
+async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
+    let kind = fault.kind();
+    let mechanism = MECHANISMS.iter().find(|mechanism| mechanism.kind == kind.name());
+
+    match (fault, mechanism) {
+        (Fault::Basic(fault), _) => inject_basic(injector, &fault).await,
+        (Fault::Repair(Kind::Basic(kind)), _) => repair_basic(injector, kind).await,
+        (Fault::Open(OpenFault { kind: Kind::Own(name), nodes, .. }), _) => {
+            own::apply(injector, name, Some(nodes))
+        }
+        (Fault::Repair(Kind::Own(name)), _) => own::apply(injector, name, None),
+        (Fault::Open(fault), Some(mechanism)) => (mechanism.inject)(injector, fault),
+        (Fault::Repair(_), Some(mechanism)) => (mechanism.repair)(injector),
+        (_, None) => at_once(Injection::Skipped(format!("real nodes have no fault {kind}"))),
     }
+}
+
+async fn inject_basic(injector: &Arc<Injector>, fault: &Basic) -> PendingResult {
     match fault {
-        Fault::Cut { links, .. } => links::cut(injector, links),
-        Fault::Impair { links, trouble } => links::impair(injector, links, *trouble),
-        Fault::Kill { nodes } => processes::kill(injector, nodes),
-        Fault::Terminate { nodes } => processes::terminate(injector, nodes),
-        Fault::Start { nodes } => processes::start(injector, nodes).await,
-        Fault::Pause { nodes } => processes::pause(injector, nodes).await,
-        Fault::Resume { nodes } => processes::resume(injector, nodes).await,
-        Fault::Repair { kind: FaultKind::Partition } => links::repair_cuts(injector),
-        Fault::Repair { kind: FaultKind::Packets } => links::repair_impairments(injector),
-        Fault::Repair { kind: FaultKind::Kill | FaultKind::Crash } => {
-            let killed = injector.cluster.members_where(|state| state.killed || state.start_failed);
-            if killed.is_empty() {
-                at_once(installed("no node was down because of a fault"))
-            } else {
-                processes::start(injector, &killed).await
+        Basic::Cut { links, .. } => links::cut(injector, links),
+        Basic::Impair { links, trouble } => links::impair(injector, links, *trouble),
+        Basic::Kill { nodes } => processes::kill(injector, nodes),
+        Basic::Terminate { nodes } => processes::terminate(injector, nodes),
+        Basic::Start { nodes } => processes::start(injector, nodes).await,
+        Basic::Pause { nodes } => processes::pause(injector, nodes).await,
+        Basic::Resume { nodes } => processes::resume(injector, nodes).await,
+        Basic::Crash { nodes, unsynced } => disks::crash(injector, nodes, *unsynced).await,
+        Basic::Sicken { nodes, illness } => disks::set_disk_faults(injector, nodes, *illness).await,
+        Basic::Skew { nodes, jump_ms, rate_ppm } => clocks::skew(injector, nodes, *jump_ms, *rate_ppm).await,
+        Basic::Press { nodes, pressure } => resource_limits::limit_nodes(injector, nodes, *pressure).await,
+        Basic::Damage { nodes, damage } => data_corruption::corrupt(injector, nodes, damage).await,
+        Basic::Members { .. } => members::start_change(injector, fault),
+        Basic::Repair { kind } => repair_basic(injector, *kind).await,
+    }
+}
+
+async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResult {
+    match kind {
+        FaultKind::Partition => links::repair_cuts(injector),
+        FaultKind::Packets => links::repair_impairments(injector),
+        FaultKind::Kill | FaultKind::Crash => {
+            match &injector.cluster.members_where(|state| state.killed || state.start_failed)[..] {
+                [] => at_once(installed("no node was down because of a fault")),
+                killed => processes::start(injector, killed).await,
             }
         }
-        Fault::Repair { kind: FaultKind::Pause } => {
-            let paused = injector.cluster.members_where(|state| state.paused);
-            if paused.is_empty() {
-                at_once(installed("no node was paused"))
-            } else {
-                processes::resume(injector, &paused).await
-            }
-        }
-        Fault::Repair { kind: FaultKind::Clock } => clocks::repair(injector).await,
-        Fault::Repair { kind: FaultKind::Disk } => disks::repair(injector).await,
-        Fault::Press { nodes, pressure } => resource_limits::limit_nodes(injector, nodes, *pressure).await,
-        Fault::Repair { kind: FaultKind::Pressure } => resource_limits::repair(injector).await,
-        Fault::Damage { nodes, damage } => data_corruption::corrupt(injector, nodes, damage).await,
-        Fault::Repair { kind: FaultKind::Damage } => data_corruption::repair(injector).await,
-        Fault::Members { .. } | Fault::Repair { kind: FaultKind::Members } => {
-            members::start_change(injector, fault)
-        }
-        Fault::Crash { nodes, unsynced } => disks::crash(injector, nodes, *unsynced).await,
-        Fault::Sicken { nodes, illness } => disks::set_disk_faults(injector, nodes, *illness).await,
-        Fault::Skew { nodes, jump_ms, rate_ppm } => clocks::skew(injector, nodes, *jump_ms, *rate_ppm).await,
+        FaultKind::Pause => match &injector.cluster.members_where(|state| state.paused)[..] {
+            [] => at_once(installed("no node was paused")),
+            paused => processes::resume(injector, paused).await,
+        },
+        FaultKind::Clock => clocks::repair(injector).await,
+        FaultKind::Disk => disks::repair(injector).await,
+        FaultKind::Pressure => resource_limits::repair(injector).await,
+        FaultKind::Damage => data_corruption::repair(injector).await,
+        FaultKind::Members => members::start_change(injector, &Basic::Repair { kind }),
     }
 }
 
@@ -97,7 +126,7 @@ async fn inject(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
 pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     let mut left = Vec::new();
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock, FaultKind::Kill] {
-        match inject(injector, &Fault::Repair { kind }).await.await {
+        match repair_basic(injector, kind).await.await {
             Injection::Doubtful(why) => left.push(why),
             Injection::Installed(_) | Injection::Skipped(_) => {}
         }

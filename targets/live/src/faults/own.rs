@@ -4,7 +4,6 @@
 use super::{Injector, PendingResult, at_once, installed, processes};
 use crate::node::ProcessState;
 use cluster::{OwnRestart, OwnStep};
-use history::own_fault::OwnFault;
 use history::{Injection, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -25,26 +24,28 @@ fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
     injector.own_faults.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Injects or repairs a fault. That may take long, so faults of other kinds do not wait for it.
-pub fn apply(injector: &Arc<Injector>, OwnFault { name, nodes, repair, .. }: OwnFault<'_>) -> PendingResult {
-    if !repair && !state(injector).pending.insert(name.to_owned()) {
+/// Injects a fault on some nodes, or without them repairs it. That may take long, so faults of other kinds do not wait for it.
+pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>) -> PendingResult {
+    if nodes.is_some() && !state(injector).pending.insert(name.clone()) {
         return at_once(Injection::Skipped(format!("the last {name} is still in progress")));
     }
-    let (injector, name, nodes, (turn, done)) =
-        (Arc::clone(injector), name.to_owned(), nodes.to_vec(), oneshot::channel());
+
+    let (injector, (turn, done)) = (Arc::clone(injector), oneshot::channel());
     let before = state(&injector).last.replace(done);
     Box::pin(async move {
         let _turn = turn;
         if let Some(before) = before {
             let _closed = before.await;
         }
-        let seen = if repair {
-            repair_nodes(&injector, &name).await
-        } else {
-            state(&injector).affected.entry(name.clone()).or_default().extend(&nodes);
-            let seen = inject(&injector, &name, &nodes).await;
-            state(&injector).pending.remove(&name);
-            seen
+
+        let seen = match nodes {
+            None => repair_nodes(&injector, &name).await,
+            Some(nodes) => {
+                state(&injector).affected.entry(name.clone()).or_default().extend(&nodes);
+                let seen = inject(&injector, &name, &nodes).await;
+                state(&injector).pending.remove(&name);
+                seen
+            }
         };
         match seen {
             Ok(seen) if seen.is_empty() => installed("there was nothing to do"),
