@@ -74,7 +74,11 @@ pub(crate) fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCoun
 impl FaultAttempt {
     /// Returns [`history::Fault::label`], with which the words of such a fault begin: this struct can get no further field.
     pub(crate) fn label(&self) -> &str {
-        self.fault.split(' ').next().filter(|_| self.kind == FaultKind::Damage).unwrap_or(self.kind.name())
+        self.fault
+            .split([' ', ':'])
+            .next()
+            .filter(|_| self.kind == FaultKind::Damage)
+            .unwrap_or(self.kind.name())
     }
 
     /// Returns `None` if the history has no result for the fault.

@@ -3,8 +3,8 @@
 use crate::cli::args::{ListArgs, TargetName, Topic};
 use crate::cli::exit::Exit;
 use clap::ValueEnum;
-use history::{AwaitedEvent, FaultKind};
-use nemesis::FaultVariant;
+use history::AwaitedEvent;
+use nemesis::internal::{AT_END, FAULT_TYPES, FaultType, Order};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde_json::json;
@@ -42,29 +42,7 @@ fn rows(topic: Topic) -> Vec<(String, String)> {
             .chain(systems::internal::shipped_definitions().map(defined))
             .collect(),
         Topic::Workloads => workloads::WORKLOADS.iter().map(workload).collect(),
-        Topic::Nemeses => {
-            let moment =
-                |moment: AwaitedEvent| (format!("…@{moment}"), format!("as soon as {}", moment.about()));
-            let message = (
-                "…@received:KIND".to_owned(),
-                "as soon as a node receives such a message, in the simulator".to_owned(),
-            );
-            let styles = [
-                ("…@end", "once, shortly before the final reads"),
-                ("together", "some faults begin at the same instant and hit the leader"),
-                ("sparse", "faults come one at a time, and about two thirds of the time are free of them"),
-                ("streaks", "a fault is repeated a few times before another follows"),
-                ("rounds", "faults of all kinds begin and end together, round after round"),
-                ("paced", "faults do not overlap, and wait until the system has recovered"),
-            ];
-            FaultKind::ALL
-                .into_iter()
-                .flat_map(kind_rows)
-                .chain(AwaitedEvent::ALL.map(moment))
-                .chain([message])
-                .chain(styles.map(|(name, about)| (name.to_owned(), about.to_owned())))
-                .collect()
-        }
+        Topic::Nemeses => FAULT_TYPES.iter().flat_map(kind_rows).chain(trigger_and_order_rows()).collect(),
         Topic::Targets => {
             let about = |target: &TargetName| {
                 let value = target.to_possible_value()?;
@@ -84,15 +62,36 @@ fn rows(topic: Topic) -> Vec<(String, String)> {
 }
 
 /// Returns the rows of a kind of fault and its variants.
-fn kind_rows(kind: FaultKind) -> impl Iterator<Item = (String, String)> {
-    let ways =
-        FaultVariant::of(kind).map(move |(_, name, about)| (format!("{kind}:{name}"), about.to_owned()));
-    let flap =
-        (format!("{kind}:{}", nemesis::FLAP), "each directed link goes down and up by itself".to_owned());
-    [(kind.name().to_owned(), kind.about().to_owned())]
+fn kind_rows(kind: &FaultType) -> impl Iterator<Item = (String, String)> {
+    let with_parameters = |help: &str, variant: &str| {
+        let parameters = kind.parameters.iter().filter(|parameter| parameter.variants.contains(&variant));
+        let names: Vec<String> = parameters.map(|parameter| format!("{}=", parameter.name)).collect();
+        if names.is_empty() { help.to_owned() } else { format!("{help} [{}]", names.join(" ")) }
+    };
+
+    let whole = (kind.name.to_owned(), with_parameters(kind.help, ""));
+    let variants = kind
+        .variants
+        .iter()
+        .map(move |it| (format!("{}:{}", kind.name, it.name), with_parameters(it.help, it.name)));
+    std::iter::once(whole).chain(variants)
+}
+
+/// Returns the rows of the words that say when faults come.
+fn trigger_and_order_rows() -> impl Iterator<Item = (String, String)> {
+    let events =
+        AwaitedEvent::ALL.map(|event| (format!("…@{event}"), format!("as soon as {}", event.about())));
+    let others = [
+        (
+            "…@received:KIND".to_owned(),
+            "as soon as a node receives such a message, in the simulator".to_owned(),
+        ),
+        (format!("…{AT_END}"), "once, shortly before the final reads".to_owned()),
+    ];
+    events
         .into_iter()
-        .chain(ways)
-        .chain((kind == FaultKind::Partition).then_some(flap))
+        .chain(others)
+        .chain(Order::WORDS.map(|word| (word.name.to_owned(), word.help.to_owned())))
 }
 
 fn protocol(entry: &protocols::catalog::ProtocolInfo) -> (String, String) {

@@ -14,6 +14,7 @@ use crate::spec::secrets::Secrets;
 use crate::spec::{self, compose, setup};
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory};
 use checkers::{Budget, Verdict};
+use cluster::internal::FaultSupport;
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::{
     Call, Event, Fault, FaultKind, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Reply, Rng,
@@ -94,7 +95,7 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
         ..Request::new(system.clone(), nodes, spares, directory.path().to_owned())
     };
     let mut cluster = backend.deploy(&request)?.into_cluster()?;
-    faults::check_leader(&system, &faults::tolerated_faults(&system, &cluster.abilities())?)?;
+    faults::check_leader(&system, &faults::tolerated_faults(&system, &FaultSupport::of(cluster.as_ref()))?)?;
     step("definition", "valid");
 
     let begin = Instant::now();
@@ -266,12 +267,14 @@ fn change_members(cluster: &mut dyn Cluster) -> Result<(), HarnessError> {
 fn try_own_faults(cluster: &mut dyn Cluster, system: &SystemSpec) -> Result<(), HarnessError> {
     for name in system.application().own.faults().into_keys() {
         let failed = |why: String| HarnessError::new(format!("inject {name}"), why);
-        let specs = faults::parse_list(&name, system, &cluster.abilities()).map_err(failed)?;
+        let specs = faults::registry(system).parse(&name).map_err(|error| failed(error.to_string()))?;
         faults::check_leader(system, &specs)?;
+
         let (nodes, primaries, rng) = (cluster.nodes(), cluster.primaries(), &mut Rng::new(1));
         let context =
             nemesis::ResolveContext { nodes: &nodes, spares: &[], primaries: &primaries, subject: None };
-        for (_, fault) in nemesis::resolve(&specs[0].intent(rng), &context, rng).map_err(failed)? {
+        for (_, fault) in specs[0].draw_once(rng).resolve(&context, rng).map_err(failed)? {
+            let fault = Fault::from(fault);
             let repair = fault.repair();
             try_fault(cluster, ("fault", format!("inject {name}")), fault, OWN_FAULT_TIMEOUT)?;
             try_fault(cluster, ("fault", format!("repair {name}")), repair, OWN_FAULT_TIMEOUT)?;

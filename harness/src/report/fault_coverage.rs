@@ -4,7 +4,7 @@ use crate::check::analyze::Analysis;
 use crate::check::fault_results::counts_by_label;
 use crate::store::run_directory::TestFile;
 use checkers::Verdict;
-use history::FaultKind;
+use history::internal::Kind;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -13,12 +13,14 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
     if analysis.verdict == Verdict::Invalid {
         return String::new();
     }
-    let installed = counts_by_label(&analysis.faults).into_iter().filter(|(_, counts)| counts.installed > 0);
+
+    let (left_out, missing) = (file.left_out_faults(), file.missing_faults());
     let parts = [
-        (" under ", installed.map(|(label, _)| label).collect::<Vec<_>>().join(", ")),
-        ("; without effect: ", names(without_effect(analysis, file))),
-        ("; left out: ", names(file.left_out.keys().chain(file.missing.keys()).copied())),
+        (" under ", installed(analysis).join(", ")),
+        ("; without effect: ", without_effect(analysis, file).join(", ")),
+        ("; left out: ", names(left_out.keys().chain(missing.keys()))),
     ];
+
     let none = if parts[0].1.is_empty() { " without faults" } else { "" };
     let parts = parts.iter().filter(|(_, kinds)| !kinds.is_empty());
     parts.fold(none.to_owned(), |text, (label, kinds)| text + label + kinds)
@@ -26,29 +28,34 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
 
 /// Returns a line for each reason why faults were left out, or why faults that only the seed chose had no effect.
 pub fn reasons(analysis: &Analysis, file: &TestFile) -> String {
-    let mut by_reason: BTreeMap<&str, Vec<FaultKind>> = BTreeMap::new();
-    file.left_out.iter().for_each(|(kind, why)| by_reason.entry(why).or_default().push(*kind));
+    let mut by_reason: BTreeMap<String, Vec<Kind>> = BTreeMap::new();
+    file.left_out_faults().into_iter().for_each(|(kind, why)| by_reason.entry(why).or_default().push(kind));
+
     let mut lines = String::new();
     for (why, kinds) in by_reason {
-        let _ = writeln!(lines, "left out:   {}: {why}", names(kinds.into_iter()));
+        let _ = writeln!(lines, "left out:   {}: {why}", names(kinds.iter()));
     }
+
     // Otherwise the checker `coverage` has the reason.
-    for kind in without_effect(analysis, file).filter(|_| file.nemesis_optional) {
-        if let Some(last) = analysis.faults.iter().rfind(|attempt| attempt.kind == kind) {
+    for kind in without_effect(analysis, file).into_iter().filter(|_| file.nemesis_optional) {
+        if let Some(last) = analysis.faults.iter().rfind(|attempt| attempt.label() == kind) {
             let _ = writeln!(lines, "no effect:  {kind}: {}", last.evidence);
         }
     }
     lines
 }
 
-fn is_installed(kind: FaultKind, analysis: &Analysis) -> bool {
-    analysis.fault_counts.get(&kind).is_some_and(|counts| counts.installed > 0)
+/// Returns the names of the kinds that took effect.
+fn installed(analysis: &Analysis) -> Vec<&str> {
+    let counts = counts_by_label(&analysis.faults).into_iter();
+    counts.filter(|(_, counts)| counts.installed > 0).map(|(label, _)| label).collect()
 }
 
-fn without_effect(analysis: &Analysis, file: &TestFile) -> impl Iterator<Item = FaultKind> {
-    file.nemesis.iter().copied().filter(|kind| !is_installed(*kind, analysis))
+fn without_effect<'f>(analysis: &Analysis, file: &'f TestFile) -> Vec<&'f str> {
+    let installed = installed(analysis);
+    file.planned_faults().filter(|kind| !installed.contains(kind)).collect()
 }
 
-fn names(kinds: impl Iterator<Item = FaultKind>) -> String {
-    kinds.map(FaultKind::name).collect::<Vec<_>>().join(", ")
+fn names<'k>(kinds: impl Iterator<Item = &'k Kind>) -> String {
+    kinds.map(Kind::name).collect::<Vec<_>>().join(", ")
 }

@@ -60,7 +60,7 @@ pub fn node_names(file: &TestFile) -> Option<String> {
 pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
     let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
     page += &fault_coverage::reasons(analysis, file);
-    for (kind, why) in &file.missing {
+    for (kind, why) in file.missing_faults() {
         let _ = writeln!(page, "missing:    {kind}: {why}");
     }
     if !file.reproduce.is_empty() {

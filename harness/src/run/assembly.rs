@@ -10,15 +10,18 @@ use crate::backends::nodes::maelstrom_programs;
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
+use crate::check::rules;
 use crate::check::tally::Tally;
 use crate::report::results;
-use crate::spec::faults::{self, PlannedFaults};
+use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults};
 use crate::spec::rules::{Check, Rules};
 use crate::spec::{Faults, Operations, TestSpec, passwords, programs, setup, swarm};
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::{Budget, Report, Verdict};
+use cluster::internal::FaultSupport;
 use cluster::{Cluster, HarnessError};
+use history::internal::Kind;
 use history::{History, Rng, Time};
 use protocols::Bug;
 use std::io::{self, Write};
@@ -40,6 +43,7 @@ pub struct Assembly {
     pub seed: u64,
     pub nodes: u16,
     pub spares: u16,
+    pub requested: RequestedFaults,
     pub concurrency: u32,
     pub bug: Option<Bug>,
     pub workload: Workload,
@@ -134,7 +138,8 @@ impl Assembly {
                 setup::workload(&spec, &system, rng.split("workload")).map(|(it, level)| (it, Some(level)))?
             }
         };
-        let spares = setup::spares(&spec, &system, nodes)?;
+        let requested = RequestedFaults::parse(&spec, &system, nodes, &rng)?;
+        let spares = setup::spares(&spec, &system, nodes, &requested)?;
         let workload = match &spec.operations {
             Some(given) => {
                 Operations::of_input(given, concurrency, nodes + spares)?.replace_generators(workload)
@@ -170,6 +175,7 @@ impl Assembly {
             seed,
             nodes,
             spares,
+            requested,
             concurrency,
             bug,
             workload,
@@ -188,7 +194,10 @@ impl Assembly {
         let deployed = spec.on.backend().deploy(&self.request(run)?)?;
 
         let abilities = deployed.abilities();
-        let faults = PlannedFaults::new(spec, &self.system, self.nodes, &abilities, &rng)?;
+        let support = FaultSupport::from(abilities.clone()).with_named(deployed.named_faults());
+        let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
+        let faults = planner.plan(&self.requested, &rng)?;
+
         setup::check_calls(&self.workload, &self.system, &abilities)?;
         Ok((deployed, faults))
     }
@@ -231,6 +240,7 @@ impl Assembly {
             by_hand,
         } = recording;
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
+
         // Virtual time costs next to nothing.
         let patience = if spec.on.properties().is_simulated { 10 } else { 1 };
         let start_seconds =
@@ -243,6 +253,7 @@ impl Assembly {
             finale: patience * Duration::from_secs(60),
             healing: !spec.no_heal,
         };
+
         let own = spec.branch.iter().map(|branch| (Time::ZERO + branch.at, Some(branch.seed)));
         let due: Vec<_> = own.chain(copied_at.map(|time| (time, None))).collect();
         let branch_points = (!due.is_empty()).then(|| BranchPoints {
@@ -251,14 +262,17 @@ impl Assembly {
             spec: self.reproducible(faults),
             system: self.system.clone(),
             nodes: self.nodes,
-            abilities: cluster.abilities(),
+            support: FaultSupport::of(cluster),
             plan: faults.plan.clone(),
             run_directory: directory.cloned(),
         });
-        let extend = |specs| Extension::new(specs, self.system.reports_leader(), rng.split("extension"));
+        let extend =
+            |schedule| Extension::new(schedule, self.system.reports_leader(), rng.split("extension"));
         let mut extension = faults.extensible.clone().map(extend);
-        let plan = std::mem::take(&mut faults.plan);
-        let mut run = Run::new(cluster, &mut self.workload, plan, config, sink, on_progress, stop, rng)?;
+
+        let run =
+            Run::new(cluster, &mut self.workload, Default::default(), config, sink, on_progress, stop, rng)?;
+        let mut run = run.planned(std::mem::take(&mut faults.plan));
         if let Some(stop_main) = stop_main {
             run = run.stop_main_on(stop_main);
         }
@@ -268,7 +282,9 @@ impl Assembly {
         let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
         let run = run.patient(spec.late_answers.unwrap_or_default(), faults.paced);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
-        extension.zip(directory).map_or(Ok(()), |(extension, directory)| extension.save(directory))?;
+
+        let added = extension.map(|extension| extension.steps).filter(|steps| !steps.is_empty());
+        added.zip(directory).map_or(Ok(()), |(steps, directory)| directory.extend_plan(&steps))?;
         Ok(summary.end_reason)
     }
 
@@ -288,7 +304,7 @@ impl Assembly {
         CheckSpec {
             workload: self.workload.name.to_owned(),
             expect: self.level.clone(),
-            nemesis: if faults.optional { Vec::new() } else { faults.kinds.clone() },
+            nemesis: if faults.optional { Vec::new() } else { faults.basic_kinds() },
             check_coverage: true,
             check_invariants: self.test.spec.on.properties().checks_invariants,
         }
@@ -306,7 +322,7 @@ impl Assembly {
     /// Counts what a run of this test has reached.
     pub fn reach(&self, history: &History, faults: &PlannedFaults, observed: &Observations) -> Reach {
         let setting = reach::Setting {
-            planned: faults.kinds.iter().map(ToString::to_string).chain(faults.own.clone()).collect(),
+            planned: faults.kinds.iter().map(ToString::to_string).collect(),
             roles: &self.system.application().roles,
             leaders: &observed.leaders,
             nodes: self.nodes,
@@ -358,7 +374,8 @@ impl Assembly {
 
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let limits = Vec::from_iter(self.check_limits(&history, cluster.count_messages()));
-        let reports = [limits, self.check(&history, &faults)?].concat();
+        let named = rules::of_named_faults(&faults.required(|kind| matches!(kind, Kind::Named(_))), &history);
+        let reports = [limits, self.check(&history, &faults)?, Vec::from_iter(named)].concat();
         Ok(Simulated {
             verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
             reports,

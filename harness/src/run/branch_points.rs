@@ -2,11 +2,13 @@
 //! virtual machine is copied.
 
 use crate::spec::TestSpec;
-use crate::spec::faults::{PLAN_FILE, PlannedFaults};
+use crate::spec::faults::{FaultPlanner, RequestedFaults};
 use crate::store::run_directory::RunDirectory;
-use cluster::{Abilities, HarnessError};
+use cluster::HarnessError;
+use cluster::internal::FaultSupport;
+use history::internal::Fault;
 use history::{Rng, Time};
-use nemesis::{Intent, Plan};
+use nemesis::internal::{Action, Plan};
 use systems::internal::SystemSpec;
 
 /// The moments at which a test continues with another seed.
@@ -22,7 +24,7 @@ pub struct BranchPoints {
     /// The number of nodes.
     pub nodes: u16,
     /// The faults that the cluster supports.
-    pub abilities: Abilities,
+    pub support: FaultSupport,
     /// The plan that the test has followed so far.
     pub plan: Plan,
     /// Where the new plan is written.
@@ -47,11 +49,15 @@ impl BranchPoints {
         self.due.remove(0);
         let seed = seed.map_or_else(vm::branch, Ok);
         let rng = Rng::new(seed.map_err(|error| HarnessError::new("continue with another seed", error))?);
+
         // A given plan was not chosen by a seed.
         if !self.spec.faults.is_plan() {
-            let other = PlannedFaults::new(&self.spec, &self.system, self.nodes, &self.abilities, &rng)?;
+            let BranchPoints { spec, system, nodes, support, .. } = &*self;
+            let requested = RequestedFaults::parse(spec, system, *nodes, &rng)?;
+            let other = FaultPlanner { spec, system, nodes: *nodes, support }.plan(&requested, &rng)?;
+
             self.plan = joined(std::mem::take(&mut self.plan), other.plan, Time(now.0 - begin.0));
-            self.run_directory.iter().try_for_each(|run| run.write_json(PLAN_FILE, &self.plan))?;
+            self.run_directory.iter().try_for_each(|run| run.write_plan(&self.plan))?;
         }
         Ok(Some((self.plan.clone(), rng)))
     }
@@ -60,8 +66,10 @@ impl BranchPoints {
 /// Returns a plan that follows `first` until `moment`, and `second` from then on. Repairs of `first` remain, so that no fault
 /// lasts longer than planned.
 fn joined(first: Plan, second: Plan, moment: Time) -> Plan {
-    let kept =
-        first.0.into_iter().filter(|step| step.at <= moment || matches!(step.intent, Intent::Repair(_)));
+    let kept = first
+        .0
+        .into_iter()
+        .filter(|step| step.at <= moment || matches!(step.action, Action::Exact(Fault::Repair(_))));
     let mut steps: Vec<_> = kept.chain(second.0.into_iter().filter(|step| step.at > moment)).collect();
     steps.sort_by_key(|step| step.at);
     Plan(steps)
@@ -71,11 +79,11 @@ fn joined(first: Plan, second: Plan, moment: Time) -> Plan {
 mod tests {
     use super::*;
     use history::FaultKind;
-    use nemesis::PlanStep;
+    use nemesis::internal::Step;
 
     #[test]
     fn faults_of_the_first_plan_end_as_planned() {
-        let step = |at, kind| PlanStep::at(Time(at), Intent::Repair(kind));
+        let step = |at, kind: FaultKind| Step::repair(Time(at), &kind.into());
         let first = Plan(vec![step(1, FaultKind::Kill), step(5, FaultKind::Kill)]);
         let second = Plan(vec![step(2, FaultKind::Pause), step(4, FaultKind::Pause)]);
         let joined = joined(first, second, Time(3));

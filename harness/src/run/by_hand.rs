@@ -2,14 +2,18 @@
 //! `tribunal fault` sends it a list of faults. They are injected and recorded like those of a plan.
 
 use crate::check::rules::environment;
+use crate::spec::TestSpec;
+use crate::spec::faults::FaultPlanner;
 use crate::spec::rules::client_variables;
-use crate::spec::{TestSpec, faults};
-use cluster::{Abilities, Cluster, HarnessError};
+use cluster::internal::FaultSupport;
+use cluster::{Cluster, HarnessError};
+use history::internal::Kind;
 use history::naming::with_nodes;
 use history::{Event, Fault, Injection, Rng, Time};
 use linux::lineage::{Lineage, Role};
-use nemesis::{Intent, Plan, PlanStep};
+use nemesis::internal::{Intent, Plan, Step};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::fd::AsRawFd;
@@ -123,7 +127,7 @@ pub fn request(run: &Path, list: &str) -> io::Result<Vec<Response>> {
 pub struct ByHand {
     listener: UnixListener,
     run: PathBuf,
-    test: (TestSpec, SystemSpec, Abilities),
+    test: (TestSpec, SystemSpec, FaultSupport),
     rng: Rng,
     session: Session,
     caller: Option<Caller>,
@@ -182,7 +186,7 @@ impl ByHand {
         );
         session.start(&variables, &run, cluster);
         let (test, rng) =
-            ((spec.clone(), system.clone(), cluster.abilities()), Rng::new(spec.seed.unwrap_or(0)));
+            ((spec.clone(), system.clone(), FaultSupport::of(cluster)), Rng::new(spec.seed.unwrap_or(0)));
         Ok(ByHand {
             listener,
             run,
@@ -199,8 +203,8 @@ impl ByHand {
         self.session.status.get().is_some()
     }
 
-    /// Returns the steps that the next caller requests, due `at` once. `repairs` are those of all faults so far.
-    pub fn next_request<'f>(&mut self, at: Time, repairs: impl Iterator<Item = &'f Fault>) -> Plan {
+    /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults so far.
+    pub fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>) -> Plan {
         let is_link = |fault: &Fault| matches!(fault, Fault::Cut { .. } | Fault::Impair { .. });
         let is_served = |it: &mut Caller| {
             it.open.is_empty() || it.open.iter().all(is_link) && it.since.elapsed() > EVIDENCE_TIME
@@ -211,36 +215,29 @@ impl ByHand {
             }
             caller.send(&Response::Done);
         }
+
         let accepted = self.caller.is_none().then(|| self.listener.accept().ok()).flatten();
         let Some((stream, _)) = accepted else { return Plan::default() };
         let mut list = String::new();
         let read = stream.set_read_timeout(Some(EVIDENCE_TIME));
         let read = read.and_then(|()| BufReader::new(&stream).take(1 << 16).read_line(&mut list));
         let mut caller = Caller { stream, since: Instant::now(), open: Vec::new() };
-        let intents = match (read, list.trim()) {
+
+        let steps: Result<Vec<Step>, String> = match (read, list.trim()) {
             (Err(why), _) => Err(why.to_string()),
-            (_, HEAL) => Ok(repairs.cloned().map(Intent::Fault).collect()),
-            (_, list) => list.split(',').map(|item| self.intent(item)).collect(),
+            (_, HEAL) => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
+            (_, list) => list.split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
         };
-        let intents: Vec<Intent> =
-            intents.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
+        let steps = steps.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
         self.caller = Some(caller);
-        Plan(intents.into_iter().map(|intent| PlanStep::at(at, intent)).collect())
+        Plan(steps)
     }
 
     /// Draws the intent for one item of a list.
     fn intent(&mut self, item: &str) -> Result<Intent, String> {
-        let (spec, system, abilities) = &self.test;
-        let choices = faults::parse_list(item, system, abilities)?;
-        faults::check_requests(&choices, None, (spec, system), spec.nodes.unwrap_or_default(), abilities)?;
-        faults::check_leader(system, &choices).map_err(|error| error.why)?;
-        let fault = self.rng.pick(&choices).filter(|it| it.when.is_none() && item != "all");
-        let fault =
-            fault.ok_or_else(|| format!("{item}: name a fault without `@`, such as kill:one, or {HEAL}"))?;
-        match faults::unsupported(fault.kind, abilities).filter(|_| fault.own_name().is_none()) {
-            Some(why) => Err(format!("{item}: {why}")),
-            None => Ok(fault.intent(&mut self.rng)),
-        }
+        let (spec, system, support) = &self.test;
+        FaultPlanner { spec, system, nodes: spec.nodes.unwrap_or_default(), support }
+            .intent(item, &mut self.rng)
     }
 
     fn named(&self, fault: &Fault) -> String {

@@ -4,8 +4,10 @@ use super::PreparedTest;
 use super::assembly::Assembly;
 use crate::backends::Disks;
 use crate::spec::{Faults, TestSpec, command, passwords};
-use crate::store::run_directory::{ApplicationFacts, Host, TestFile};
+use crate::store::run_directory::{ApplicationFacts, Host, NamedFaults, TestFile};
 use crate::store::seal;
+use history::FaultKind;
+use history::internal::Kind;
 use std::path::Path;
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -29,7 +31,12 @@ impl PreparedTest {
         };
         let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
         let on = spec.on.properties();
-        let cuts_power = on.disks != Disks::Simulated && faults.kinds.contains(&history::FaultKind::Crash);
+        let cuts_power = on.disks != Disks::Simulated && faults.kinds.contains(&FaultKind::Crash.into());
+
+        let [(missing, other_missing), (left_out, other_left_out)] =
+            [&faults.missing, &faults.left_out].map(NamedFaults::split);
+        let planned =
+            faults.kinds.iter().filter(|kind| matches!(kind, Kind::Named(_))).map(Kind::to_string).collect();
 
         TestFile {
             seal: Some(seal::seal_of_run(run, &reproduce, definition)),
@@ -39,7 +46,7 @@ impl PreparedTest {
             spec: repeated.and_then(|spec| serde_json::to_value(spec).ok()),
             given: Some(self.assembly.given.clone()),
             application: ApplicationFacts {
-                faults: if faults.optional { Vec::new() } else { faults.own.clone() },
+                faults: faults.required(Kind::is_own),
                 ..self.assembly.application.clone()
             },
             started: self.started.clone(),
@@ -54,13 +61,14 @@ impl PreparedTest {
             txn_length: spec.txn_length,
             lease_ms: spec.lease.map(millis),
             retry: spec.retry,
-            nemesis: faults.kinds.clone(),
+            nemesis: faults.basic_kinds(),
             nemesis_list: faults.nemesis.clone(),
             nemesis_file,
             plan_file,
             swarm: spec.swarm,
-            missing: faults.missing.clone(),
-            left_out: faults.left_out.clone(),
+            missing,
+            left_out,
+            named_faults: NamedFaults { planned, missing: other_missing, left_out: other_left_out },
             nemesis_optional: faults.optional,
             extensible: faults.extensible.is_some(),
             disk_model: cuts_power.then(|| spec.disk_model.unwrap_or(system.application().disk_model)),

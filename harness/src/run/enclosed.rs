@@ -6,7 +6,6 @@ use super::{PreparedTest, Reporter, program};
 use crate::backends::Deployed;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::spec::TestSpec;
-use crate::spec::faults::PLAN_FILE;
 use crate::store::observations::{self, Observations};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
@@ -62,7 +61,7 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Result<Box<dyn Guest>, HarnessError> {
         // It gets the copies in the run directory, so that a repeated run gets the same.
-        self.run_directory.write_json(PLAN_FILE, &self.faults.plan)?;
+        self.run_directory.write_plan(&self.faults.plan)?;
         self.copy_inputs()?;
 
         let spec = self.assembly.reproducible(&self.faults);

@@ -13,12 +13,14 @@ use crate::run::late_calls::LateCalls;
 use crate::run::pace::Pace;
 use crate::store::observations::Observer;
 use cluster::{Cluster, ClusterEvent, HarnessError};
+use history::internal::{Fault, Kind};
 use history::jsonl::Writer;
 use history::{
-    Call, CallKind, Digest, Event, Fault, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId,
-    Rng, Time, UnknownReason,
+    Call, CallKind, Digest, Event, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId, Rng,
+    Time, UnknownReason,
 };
-use nemesis::{ClusterView, NemesisAction, Plan, PlanExecutor};
+use nemesis::ClusterView;
+use nemesis::internal::{Due, Executor, Plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::sync::Arc;
@@ -90,11 +92,12 @@ pub struct Run<'r, W: Write> {
     free: Vec<ProcessId>,
     tally: Tally,
     actions: Vec<Action>,
+    /// The number of faults and repairs that have no result yet.
     injecting: usize,
-    /// The repair of each kind of fault that was injected.
-    repairs: BTreeMap<(FaultKind, String), Fault>,
-    /// The labels of the faults that took effect.
-    installed: BTreeSet<String>,
+    /// The kinds of faults that were injected.
+    injected: BTreeSet<Kind>,
+    /// Those of them that took effect.
+    installed: BTreeSet<Kind>,
     violated: bool,
     observer: Option<&'r mut Observer>,
     branch_points: Option<BranchPoints>,
@@ -146,7 +149,7 @@ impl<'r, W: Write> Run<'r, W> {
     pub fn new(
         cluster: &'r mut dyn Cluster,
         workload: &'r mut Workload,
-        plan: Plan,
+        plan: nemesis::Plan,
         config: RunConfig,
         sink: W,
         on_progress: &'r mut dyn FnMut(Time, &Tally),
@@ -159,7 +162,7 @@ impl<'r, W: Write> Run<'r, W> {
             balance: (Balance::Sticky, rng.split("balance")),
             cluster,
             workload,
-            plan,
+            plan: plan.into(),
             config,
             writer: Writer::new(sink).map_err(history_write_error)?,
             history: None,
@@ -172,7 +175,7 @@ impl<'r, W: Write> Run<'r, W> {
             tally: Tally::default(),
             actions: Vec::new(),
             injecting: 0,
-            repairs: BTreeMap::new(),
+            injected: BTreeSet::new(),
             jobs: Arc::default(),
             by_hand: None,
             late: LateCalls::default(),
@@ -216,6 +219,11 @@ impl<'r, W: Write> Run<'r, W> {
         self
     }
 
+    /// Makes the run follow this plan, which may have faults that the released type lacks.
+    pub(super) fn planned(self, plan: Plan) -> Run<'r, W> {
+        Run { plan, ..self }
+    }
+
     /// Makes the main phase go on while `jobs` is not zero, and take the faults of `by_hand`.
     pub(super) fn following(self, jobs: Arc<AtomicUsize>, by_hand: Option<ByHand>) -> Run<'r, W> {
         Run { jobs, by_hand, ..self }
@@ -255,32 +263,22 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn phases(&mut self) -> Result<EndReason, HarnessError> {
-        self.enter(Phase::Main)?;
-        self.record_usage();
-        let begin = self.cluster.now();
-        let mut executor = PlanExecutor::new(std::mem::take(&mut self.plan), begin, self.rng.clone());
-        self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
-        self.extend_main(&mut executor)?;
-        self.check_branches()?;
-        if self.by_hand.take().is_some() {
-            // Ctrl-C is how this phase ends.
-            self.stop.store(false, Ordering::Relaxed);
-        }
-        self.record_usage();
-        executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
-        self.cluster.await_messages(Vec::new());
+        self.main_phase()?;
+
         if !self.violated && self.config.healing {
             self.enter(Phase::Heal)?;
             self.heal(self.config.heal * SLOWEST_INJECTION)?;
         }
         self.await_late_answers()?;
         self.await_last_faults()?;
-        if !self.violated && !self.stopped() {
+
+        if self.goes_on(Phase::Final) {
             self.enter(Phase::Final)?;
             let now = self.cluster.now();
             self.run_phase(Phase::Final, None, now + self.config.finale)?;
         }
         self.drain()?;
+
         if self.violated {
             return Ok(EndReason::Violated);
         }
@@ -291,26 +289,63 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(EndReason::Complete)
     }
 
-    /// Adds rounds to the main phase for as long as they are needed. Clients go on with their operations.
-    fn extend_main(&mut self, executor: &mut PlanExecutor) -> Result<(), HarnessError> {
-        let Some(extension) = self.extension.take() else { return Ok(()) };
-        let begin = executor.start_time();
-        let elapsed = |run: &Self| Time::ZERO + run.cluster.now().since(begin);
+    /// Runs the workload under the faults of the plan, for its time limit and for as much longer as is needed.
+    fn main_phase(&mut self) -> Result<(), HarnessError> {
+        self.enter(Phase::Main)?;
+        self.record_usage();
+
+        let begin = self.cluster.now();
+        let mut executor = Executor::new(std::mem::take(&mut self.plan), begin, self.rng.clone());
+        self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
+        if let Some(extension) = self.extension.take() {
+            self.outlast_jobs(&mut executor, extension)?;
+            self.make_up_for_faults(&mut executor, extension)?;
+        }
+        self.check_branches()?;
+
+        if self.by_hand.take().is_some() {
+            // Ctrl-C is how this phase ends.
+            self.stop.store(false, Ordering::Relaxed);
+        }
+        self.record_usage();
+        executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+        self.cluster.await_messages(Vec::new());
+        Ok(())
+    }
+
+    /// Repeats the faults until each test suite has ended once.
+    fn outlast_jobs(
+        &mut self,
+        executor: &mut Executor,
+        extension: &mut Extension,
+    ) -> Result<(), HarnessError> {
         let has_job = |run: &Self| run.goes_on(Phase::Main) && run.jobs.load(Ordering::Relaxed) > 0;
+
         // Faults may come faster than a job recovers from them, so each repetition begins with a longer pause.
         let (duration, mut pause) = (self.config.time.max(SHORTEST_REPETITION), Duration::ZERO);
         while has_job(self) {
-            let (at, end) = (elapsed(self), self.cluster.now() + pause + duration);
+            let (at, end) = (self.plan_time(executor), self.cluster.now() + pause + duration);
             executor.append(extension.repairs(at));
             executor.append(extension.repetition(at + pause, duration));
             pause += SHORTEST_REPETITION;
+
             while has_job(self) && self.cluster.now() < end {
                 self.run_phase(Phase::Main, Some(executor), end.min(self.cluster.now() + POLL_INTERVAL))?;
             }
         }
+        Ok(())
+    }
+
+    /// Adds rounds while a fault has not taken effect, or too few operations have succeeded. Clients go on with their operations.
+    fn make_up_for_faults(
+        &mut self,
+        executor: &mut Executor,
+        extension: &mut Extension,
+    ) -> Result<(), HarnessError> {
         while self.goes_on(Phase::Main) && extension.is_needed(&self.installed, self.is_starved()) {
             executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
-            executor.append(extension.repairs(elapsed(self)));
+            executor.append(extension.repairs(self.plan_time(executor)));
+
             let limit = self.cluster.now() + self.config.heal;
             loop {
                 self.run_phase(Phase::Main, Some(executor), self.cluster.now() + POLL_INTERVAL)?;
@@ -319,14 +354,20 @@ impl<'r, W: Write> Run<'r, W> {
                     break;
                 }
             }
+
             // The result of the last fault may have arrived meanwhile.
             if extension.is_needed(&self.installed, self.is_starved()) {
-                let (plan, duration) = extension.faults(elapsed(self), &self.installed);
+                let (plan, duration) = extension.faults(self.plan_time(executor), &self.installed);
                 executor.append(plan);
                 self.run_phase(Phase::Main, Some(executor), self.cluster.now() + duration)?;
             }
         }
         Ok(())
+    }
+
+    /// Returns the current time as plans count it: from the beginning of the main phase.
+    fn plan_time(&self, executor: &Executor) -> Time {
+        Time::ZERO + self.cluster.now().since(executor.start_time())
     }
 
     /// Returns whether too few operations have succeeded for a valid verdict. Without faults, more time would not change that.
@@ -355,7 +396,7 @@ impl<'r, W: Write> Run<'r, W> {
     fn run_phase(
         &mut self,
         phase: Phase,
-        mut executor: Option<&mut PlanExecutor>,
+        mut executor: Option<&mut Executor>,
         end: Time,
     ) -> Result<(), HarnessError> {
         while self.cluster.now() < end && self.goes_on(phase) {
@@ -375,7 +416,7 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    fn branch_if_due(&mut self, executor: &mut PlanExecutor) -> Result<(), HarnessError> {
+    fn branch_if_due(&mut self, executor: &mut Executor) -> Result<(), HarnessError> {
         let now = self.cluster.now();
         let Some(points) = &mut self.branch_points else { return Ok(()) };
         if let Some((plan, rng)) = points.pass_due(now, executor.start_time())? {
@@ -395,16 +436,16 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     /// Records the faults that are due. Returns when the next ones may be.
-    fn inject_due_faults(&mut self, executor: &mut PlanExecutor) -> Result<Time, HarnessError> {
+    fn inject_due_faults(&mut self, executor: &mut Executor) -> Result<Time, HarnessError> {
         let now = self.cluster.now();
         if let Some(by_hand) = &mut self.by_hand {
-            executor.append(
-                by_hand.next_request(Time::ZERO + now.since(executor.start_time()), self.repairs.values()),
-            );
+            executor
+                .append(by_hand.next_request(Time::ZERO + now.since(executor.start_time()), &self.injected));
         }
         if let Some(pace) = self.pace.as_ref().filter(|_| executor.next_due() <= now) {
             pace.hold(executor, now, self.is_leaderless());
         }
+
         self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
         if executor.is_waiting() || executor.next_due() <= now {
             let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
@@ -415,6 +456,7 @@ impl<'r, W: Write> Run<'r, W> {
             self.cluster.await_messages(executor.awaited_messages());
             acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
         }
+
         Ok(if executor.is_waiting() {
             executor.next_due().min(now + TRIGGER_POLL_INTERVAL)
         } else {
@@ -422,12 +464,12 @@ impl<'r, W: Write> Run<'r, W> {
         })
     }
 
-    fn apply_nemesis_action(&mut self, act: NemesisAction) -> Result<(), HarnessError> {
+    fn apply_nemesis_action(&mut self, act: Due) -> Result<(), HarnessError> {
         match act {
-            NemesisAction::RecordEvent(moment, node) => self.record(Event::Noticed { moment, node }),
-            NemesisAction::Inject(fault) => self.inject_fault(fault),
-            NemesisAction::Skip(fault, why) => {
-                let (fault, result) = (Box::new(fault), Box::new(Injection::Skipped(why)));
+            Due::Noticed(trigger, node) => self.record(Event::Noticed { moment: trigger.into(), node }),
+            Due::Inject(fault) => self.inject_fault(fault),
+            Due::Skip(fault, why) => {
+                let (fault, result) = (Box::new(fault.into()), Box::new(Injection::Skipped(why)));
                 self.record(Event::Injected { fault, result })
             }
         }
@@ -451,11 +493,13 @@ impl<'r, W: Write> Run<'r, W> {
                 let why = "it still has an open operation; please report this bug";
                 return Err(HarnessError::new(format!("send {call} from {process}"), why));
             };
+
             self.free.remove(at);
             let worker = process.0 % self.config.concurrency;
             self.workers[worker as usize].open = Some(call.kind());
             let node = node.unwrap_or_else(|| self.node_for(worker));
             self.record(Event::Invoke { process, node, call: call.clone() })?;
+
             // In the final phase a client waits for a late answer itself.
             if phase == Phase::Main {
                 self.late.begin(process, self.cluster.now() + self.config.timeout);
@@ -478,11 +522,13 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     fn inject_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
-        self.record(Event::Inject(Box::new(fault.clone())))?;
-        self.repairs.insert((fault.kind(), fault.label().to_owned()), fault.repair());
-        if let Fault::Sicken { nodes, .. } = &fault {
-            self.faulty_disks.extend(nodes);
+        self.record(Event::Inject(Box::new(fault.clone().into())))?;
+
+        self.injected.insert(fault.kind());
+        if fault.kind() == FaultKind::Disk {
+            self.faulty_disks.extend(fault.victims());
         }
+
         self.injecting += 1;
         self.actions.push(Action::Fault(fault));
         Ok(())
@@ -495,8 +541,8 @@ impl<'r, W: Write> Run<'r, W> {
         let recorded = done.is_ok();
         for action in self.actions.drain(..) {
             let result = match action {
-                Action::Fault(fault) if recorded || fault == fault.repair() => {
-                    let requested = self.cluster.inject(fault);
+                Action::Fault(fault) if recorded || matches!(fault, Fault::Repair(_)) => {
+                    let requested = self.cluster.inject(fault.into());
                     self.injecting -= usize::from(requested.is_err());
                     requested
                 }
@@ -517,12 +563,15 @@ impl<'r, W: Write> Run<'r, W> {
         if let Some(observer) = &mut self.observer {
             observer.record(&*self.cluster)?;
         }
+
         let until = self.late.next_timeout().map_or(until, |(timeout, _)| until.min(timeout));
         let mut next = self.cluster.next(until.min(now + POLL_INTERVAL))?;
         while let Some(event) = next {
             self.handle_event(event)?;
             next = self.cluster.next(self.cluster.now())?;
         }
+
+        // A call that may be answered late keeps its worker only until its timeout.
         while let Some((_, process)) =
             self.late.next_timeout().filter(|(time, _)| *time <= self.cluster.now())
         {
@@ -547,17 +596,7 @@ impl<'r, W: Write> Run<'r, W> {
     fn handle_event(&mut self, event: ClusterEvent) -> Result<(), HarnessError> {
         match event {
             ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
-            ClusterEvent::Injected { fault, result } => {
-                self.injecting = self.injecting.saturating_sub(1);
-                self.nodes = self.cluster.client_nodes();
-                if matches!(result, Injection::Skipped(_)) {
-                    self.skipped.push(fault.clone());
-                }
-                if matches!(result, Injection::Installed(_)) && !fault.is_repair() {
-                    self.installed.insert(fault.label().to_owned());
-                }
-                self.record(Event::Injected { fault: Box::new(fault), result: Box::new(result) })
-            }
+            ClusterEvent::Injected { fault, result } => self.handle_injection(fault.into(), result),
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
             ClusterEvent::Violated(violation) => {
                 self.violated = true;
@@ -566,12 +605,25 @@ impl<'r, W: Write> Run<'r, W> {
         }
     }
 
+    fn handle_injection(&mut self, fault: Fault, result: Injection) -> Result<(), HarnessError> {
+        self.injecting = self.injecting.saturating_sub(1);
+        // The members may have changed.
+        self.nodes = self.cluster.client_nodes();
+
+        match result {
+            Injection::Skipped(_) => self.skipped.push(fault.clone()),
+            Injection::Installed(_) if !fault.is_repair() => drop(self.installed.insert(fault.kind())),
+            _ => {}
+        }
+        self.record(Event::Injected { fault: Box::new(fault.into()), result: Box::new(result) })
+    }
+
     /// Records an exit. After the last repairs, nothing else would start a node that exits late because of an I/O error, so the
     /// repair of disks is repeated, once for each such node.
     fn handle_exit(&mut self, node: NodeId, how: String) -> Result<(), HarnessError> {
         self.record(Event::Died { node, how })?;
         if self.is_healed && self.faulty_disks.remove(&node) {
-            self.inject_fault(Fault::Repair { kind: FaultKind::Disk })?;
+            self.inject_fault(Fault::Repair(FaultKind::Disk.into()))?;
             self.execute_actions()?;
         }
         Ok(())
@@ -609,8 +661,8 @@ impl<'r, W: Write> Run<'r, W> {
     /// long to wait for the next result of a fault or repair.
     fn heal(&mut self, patience: Duration) -> Result<(), HarnessError> {
         self.is_healed = true;
-        for repair in self.repairs.clone().into_values() {
-            self.inject_fault(repair)?;
+        for kind in self.injected.clone() {
+            self.inject_fault(Fault::Repair(kind))?;
         }
         let executed = self.execute_actions();
         self.await_injections(patience)?;

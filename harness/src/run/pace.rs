@@ -4,7 +4,7 @@
 //! each step waits until the system has recovered from the one before: until it has acknowledged a write that was sent after it.
 
 use history::{Event, ProcessId, Time};
-use nemesis::PlanExecutor;
+use nemesis::internal::Executor;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -61,13 +61,13 @@ impl Pace {
     }
 
     /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing leader shows that.
-    pub fn hold(&self, executor: &mut PlanExecutor, now: Time, is_leaderless: bool) {
+    pub fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
         let Some((step, changed)) = executor.next_step().filter(|step| step.at <= now).zip(self.changed)
         else {
             return;
         };
         let waited = now.since(changed);
-        let limit = match (step.intent.is_repair(), self.is_fault) {
+        let limit = match (step.action.is_repair(), self.is_fault) {
             // The system may not recover at all under this fault. A short recovery was no election.
             (true, true) if self.longest < 2 * STEP => FIRST_LIMIT,
             (true, true) => 2 * self.longest,

@@ -14,7 +14,7 @@ use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, NEMESIS_FILE, PlannedFaults};
 use crate::spec::secrets::Secrets;
-use crate::spec::{Faults, Input, TestSpec, operations};
+use crate::spec::{Faults, TestSpec, operations};
 use crate::store::history_sink::HistorySink;
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
@@ -22,8 +22,9 @@ use crate::store::{masking, portable};
 use checkers::{Budget, Report, Verdict};
 use cluster::{Cluster, HarnessError};
 use history::naming::with_nodes;
-use history::{FaultKind, History, Time, jsonl};
+use history::{History, Time, jsonl};
 use live::warden::Warden;
+use nemesis::internal::{Need, Plan};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -133,7 +134,7 @@ impl PreparedTest {
         let faults = &mut self.faults;
         faults.extensible.take_if(|_| !recorded.extensible);
         faults.optional = recorded.nemesis_optional;
-        faults.left_out.clone_from(&recorded.left_out);
+        faults.left_out = recorded.left_out_faults();
         PreparedTest { recorded_machine: recorded.vm.clone().filter(|_| is_exact), ..self }
     }
 
@@ -181,7 +182,7 @@ impl PreparedTest {
     /// Stores the history that an interrupted simulation of this test has recorded in memory, and checks it.
     pub(crate) fn adopt(mut self, history: &History) -> Result<RunResult, HarnessError> {
         let file = self.test_file();
-        let sink = self.run_directory.create_files(&file, &self.faults.plan)?;
+        let sink = self.run_directory.begin(&file, &self.faults.plan)?;
         self.copy_inputs()?;
         let written = jsonl::Writer::new(sink).and_then(|mut writer| {
             history
@@ -383,15 +384,15 @@ impl PreparedTest {
 
     /// Writes the first files of the run, and puts the warden in charge. Returns where the events go.
     pub(super) fn begin(&mut self, file: &TestFile) -> Result<HistorySink, HarnessError> {
-        let sink = HistorySink::new(self.run_directory.create_files(file, &self.faults.plan)?);
+        let sink = HistorySink::new(self.run_directory.begin(file, &self.faults.plan)?);
         self.sink = Some(sink.clone());
         self.copy_inputs()?;
 
         let spec = &self.assembly.test.spec;
-        let presses = self.faults.kinds.contains(&FaultKind::Pressure);
+        let presses = self.faults.needs(Need::ControlGroups);
         self.warden = self.idle_warden.activate(
             &spec.on,
-            faults::needs_lossy_disks(spec),
+            self.assembly.requested.get_lossy_disks(spec),
             presses,
             &self.run_directory.path,
         )?;
@@ -412,11 +413,11 @@ impl PreparedTest {
     /// Stores the faults that were given by hand as the plan of the run, and the time that it took. Returns its new description.
     fn record_session(&mut self) -> Result<TestFile, HarnessError> {
         let (history, _) = self.read_history()?;
-        let plan = nemesis::Plan(faults::recorded_steps(&history));
-        let written = self.run_directory.write_json(faults::PLAN_FILE, &plan);
+        let plan = Plan(faults::recorded_steps(&history));
+        let written = self.run_directory.write_plan(&plan);
         let spec = &mut self.assembly.test.spec;
         spec.time_limit = super::extension::recorded_time_limit(std::time::Duration::ZERO, &history);
-        spec.faults = Faults::Plan(Input::Value(plan));
+        spec.faults = Faults::of_steps(plan.0);
         let file = self.test_file();
         self.store_error = written.and_then(|()| self.run_directory.write_json("test.json", &file)).err();
         Ok(file)

@@ -4,7 +4,7 @@ use super::assembly::Assembly;
 use crate::backends::Request;
 use crate::backends::interface::Details;
 use crate::spec::protocol_settings::ProtocolSettings;
-use crate::spec::{faults, programs, setup};
+use crate::spec::{programs, setup};
 use crate::store::portable;
 use cluster::HarnessError;
 use history::{MessageKind, Rng};
@@ -35,9 +35,9 @@ impl Assembly {
             conditions,
             steady: spec.operations.is_some(),
             rng: Rng::new(self.seed).split("cluster"),
-            lossy_disks: faults::needs_lossy_disks(spec),
+            lossy_disks: self.requested.get_lossy_disks(spec),
             disk_model: spec.disk_model,
-            clock_faults: faults::may_change_clocks(spec),
+            clock_faults: self.requested.may_change_clocks(spec),
             thread_delays: spec.delay_threads.then_some(spec.time_limit),
             simulator: self.test.protocol.map(|(_, simulator)| simulator),
             client: self.test.client.clone().map(|connect| (connect, workload.calls.clone())),
@@ -54,7 +54,7 @@ impl Assembly {
 
 impl Details for Assembly {
     fn named_messages(&self) -> Vec<MessageKind> {
-        programs::named_messages(&self.test.spec.faults)
+        self.requested.named_messages()
     }
 
     fn sample_operations(&self) -> Option<Box<dyn Generator>> {

@@ -3,7 +3,6 @@
 use crate::backends::SPARES;
 use crate::check::analyze::{Analysis, CheckSpec, DEFAULT_MEMORY_LIMIT, analyze_history};
 use crate::run::{Run, RunConfig, RunSummary};
-use crate::spec::faults::tolerated_faults;
 use cluster::{Abilities, Cluster, HarnessError};
 use history::{FaultKind, History, Rng, jsonl};
 use nemesis::{FaultSpec, NemesisSpec, Plan};
@@ -12,7 +11,6 @@ use protocols::{Bug, Compaction, Options, Protocol};
 use sim::Simulation;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use systems::internal::SystemSpec;
 use workloads::Settings;
 
 /// The configuration of a test on a simulated cluster.
@@ -75,6 +73,12 @@ impl Trial {
         let everything = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
         let abilities = Abilities { faults: everything, ..Abilities::default() };
         let entry = catalog::lookup(protocol).expect("trials are of known protocols");
+        let tolerated = entry.tolerates.iter().map(|fault| FaultSpec::parse_list(fault, &abilities));
+        let mut nemesis =
+            tolerated.collect::<Result<Vec<_>, _>>().expect("the catalogue lists valid faults").concat();
+        nemesis.retain(|fault| fault.kind.is_survivable());
+        nemesis.sort_by_key(|fault| fault.kind);
+
         Trial {
             protocol,
             seed,
@@ -86,8 +90,7 @@ impl Trial {
             spares: SPARES,
             rate: 200.0,
             time: Duration::from_secs(60),
-            nemesis: tolerated_faults(&SystemSpec::Protocol(entry), &abilities)
-                .expect("the catalogue lists valid faults"),
+            nemesis,
             timeout: Duration::from_secs(1),
             interval: Duration::from_millis(500),
             plan: None,

@@ -5,6 +5,7 @@ use super::{TestSpec, operations};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use nemesis::Plan;
+use nemesis::internal::Step;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fs::File;
@@ -84,6 +85,11 @@ impl Faults {
     /// If it cannot be read, or is too large.
     pub fn read_plan(file: &Path) -> Result<Faults, HarnessError> {
         Ok(Faults::Plan(Input::Text { file: file.to_owned(), text: read(file)? }))
+    }
+
+    /// Returns a plan whose steps were taken from a history.
+    pub(crate) fn of_steps(steps: Vec<Step>) -> Faults {
+        Faults::Plan(Input::Value(nemesis::internal::Plan(steps).into()))
     }
 
     pub(crate) fn list(&self) -> Option<&str> {

@@ -1,13 +1,10 @@
 //! Programs that speak Maelstrom's protocol as systems: their settings, targets and workloads.
 
-use super::{Faults, Target, TestSpec};
+use super::{Target, TestSpec};
 use crate::backends::Form;
 use crate::backends::nodes::maelstrom_programs::options;
-use cluster::{Abilities, HarnessError};
-use history::{AwaitedEvent, FaultKind, MessageKind};
+use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
-use nemesis::{FaultSpec, NemesisSpec, PlanStyle};
-use std::time::Duration;
 use systems::internal::{Description, SystemSpec};
 use workloads::WorkloadInfo;
 
@@ -63,45 +60,4 @@ pub fn check(spec: &TestSpec, definition: &Description) -> Result<(), HarnessErr
         return refused("a limit on the latency", "only the workloads broadcast and g-set measure it");
     }
     Form::Maelstrom.require_of(spec.on.backend())
-}
-
-/// Returns the kinds of messages that the faults of a test name. Which ones a program has shows only when it runs.
-pub fn named_messages(faults: &Faults) -> Vec<MessageKind> {
-    let specs: Vec<FaultSpec> = match faults {
-        Faults::List(list) => {
-            let (_, others, last) = PlanStyle::split(list);
-            // What is invalid is refused when the faults are planned.
-            let parsed = |item| FaultSpec::parse_list(item, &Abilities::default()).unwrap_or_default();
-            others.split(',').chain(last.split(',')).flat_map(parsed).collect()
-        }
-        Faults::File { text, .. } => {
-            NemesisSpec::read(text, Duration::ZERO).map(|spec| spec.fault_specs).unwrap_or_default()
-        }
-        Faults::Default | Faults::Plan(_) => Vec::new(),
-    };
-
-    let awaited = specs.iter().filter_map(|spec| match spec.when {
-        Some(AwaitedEvent::Received(kind)) => Some(kind),
-        _ => None,
-    });
-    let affected = specs.iter().filter(|spec| spec.kind == FaultKind::Packets).filter_map(|spec| {
-        spec.parameters.only.or(spec.parameters.trouble.and_then(|link_fault| link_fault.only))
-    });
-    awaited.chain(affected).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_messages_that_faults_aim_at_are_named() {
-        let named = |faults| Vec::from_iter(named_messages(&faults).iter().map(MessageKind::to_string));
-        let list = "partition:flap=200ms,packets:loss=gossip,kill@received:vote,packets:hold=sync@end";
-        assert_eq!(named(Faults::List(list.to_owned())), ["vote", "gossip", "sync"]);
-
-        let text =
-            "# only losses, not received:vote\n[[fault]]\nkind = 'packets'\nhow = 'loss'\nonly\t=\t'gossip'";
-        assert_eq!(named(Faults::File { file: "nemesis.toml".into(), text: text.to_owned() }), ["gossip"]);
-    }
 }

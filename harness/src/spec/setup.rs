@@ -1,11 +1,13 @@
 //! Derives the parts of a test from its arguments, and refuses values that make no sense.
 
+use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
 use super::rules::{Method, Rules};
-use super::{Setting, TestSpec, TxnLength, compose, faults, guarantees, passwords, programs, suggest};
+use super::{Setting, TestSpec, TxnLength, compose, guarantees, passwords, programs, suggest};
 use crate::backends::Disks;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
+use nemesis::internal::Need;
 use protocols::Bug;
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -244,10 +246,15 @@ pub fn nodes_of_roles(system: &SystemSpec, given: Option<u16>) -> Result<Option<
 ///
 /// # Errors
 /// If the target has no room for these.
-pub fn spares(args: &TestSpec, system: &SystemSpec, nodes: u16) -> Result<u16, HarnessError> {
+pub fn spares(
+    args: &TestSpec,
+    system: &SystemSpec,
+    nodes: u16,
+    faults: &RequestedFaults,
+) -> Result<u16, HarnessError> {
     let room = args.on.backend().spares(nodes)?;
     let has_roles = !system.application().roles.is_empty();
-    Ok(if faults::changes_members(args, system) && !has_roles { room } else { 0 })
+    Ok(if faults.needs(Need::Spares) && !has_roles { room } else { 0 })
 }
 
 fn invalid_flag(flag: &str, value: impl std::fmt::Display, why: &str) -> HarnessError {

@@ -3,8 +3,9 @@
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{TestSpec, TxnLength, command};
 use cluster::HarnessError;
+use history::internal::Kind;
 use linux::disk::internal::DiskModel;
-use nemesis::Plan;
+use nemesis::internal::Plan;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -39,6 +40,38 @@ impl ApplicationFacts {
     }
 }
 
+/// What [`TestFile::nemesis`], [`TestFile::missing`] and [`TestFile::left_out`] say, for the kinds of faults that they cannot name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct NamedFaults {
+    pub planned: Vec<String>,
+    pub missing: BTreeMap<String, String>,
+    pub left_out: BTreeMap<String, String>,
+}
+
+impl NamedFaults {
+    fn is_empty(&self) -> bool {
+        *self == NamedFaults::default()
+    }
+
+    /// Splits reasons into those of basic kinds and those of others.
+    pub fn split(
+        reasons: &BTreeMap<Kind, String>,
+    ) -> (BTreeMap<history::FaultKind, String>, BTreeMap<String, String>) {
+        let basic = reasons.iter().filter_map(|(kind, why)| Some((kind.basic()?, why.clone())));
+        let named = reasons.iter().filter(|(kind, _)| kind.basic().is_none());
+        (basic.collect(), named.map(|(kind, why)| (kind.to_string(), why.clone())).collect())
+    }
+
+    fn join(
+        basic: &BTreeMap<history::FaultKind, String>,
+        named: &BTreeMap<String, String>,
+    ) -> BTreeMap<Kind, String> {
+        let basic = basic.iter().map(|(kind, why)| (Kind::Basic(*kind), why.clone()));
+        basic.chain(named.iter().map(|(name, why)| (Kind::built_in(name), why.clone()))).collect()
+    }
+}
+
 /// The contents of `test.json`: the configuration of a run, enough to check its history again and to repeat it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TestFile {
@@ -58,6 +91,8 @@ pub struct TestFile {
     pub(crate) given: Option<String>,
     #[serde(default, skip_serializing_if = "ApplicationFacts::is_empty")]
     pub(crate) application: ApplicationFacts,
+    #[serde(default, skip_serializing_if = "NamedFaults::is_empty")]
+    pub(crate) named_faults: NamedFaults,
     /// The start time in the local time zone, such as `20260314T092653.589`.
     pub started: String,
     /// The name of the system under test.
@@ -150,6 +185,24 @@ pub struct TestFile {
 }
 
 impl TestFile {
+    /// Returns the names of Tribunal's kinds of faults that were planned.
+    pub(crate) fn planned_faults(&self) -> impl Iterator<Item = &str> {
+        self.nemesis
+            .iter()
+            .map(|kind| kind.name())
+            .chain(self.named_faults.planned.iter().map(String::as_str))
+    }
+
+    /// Returns the requested kinds that the target did not support, each with the reason.
+    pub(crate) fn missing_faults(&self) -> BTreeMap<Kind, String> {
+        NamedFaults::join(&self.missing, &self.named_faults.missing)
+    }
+
+    /// Returns the kinds that could not be chosen for the user, each with the reason.
+    pub(crate) fn left_out_faults(&self) -> BTreeMap<Kind, String> {
+        NamedFaults::join(&self.left_out, &self.named_faults.left_out)
+    }
+
     /// Returns the test that repeats the run, with only the paths of its files. `None` for runs of older versions, for those with
     /// parts of a program in Rust, and if someone has changed [`TestFile::reproduce`], which then counts.
     pub fn spec(&self) -> Option<TestSpec> {
@@ -253,12 +306,35 @@ impl RunDirectory {
     ///
     /// # Errors
     /// If one of them cannot be written.
-    pub fn create_files(&self, test: &TestFile, plan: &Plan) -> Result<File, HarnessError> {
+    pub fn create_files(&self, test: &TestFile, plan: &nemesis::Plan) -> Result<File, HarnessError> {
+        self.begin(test, &plan.clone().into())
+    }
+
+    /// Like [`RunDirectory::create_files`], for a plan with faults of any kind.
+    pub(crate) fn begin(&self, test: &TestFile, plan: &Plan) -> Result<File, HarnessError> {
         self.write_json("test.json", test)?;
-        self.write_json(PLAN_FILE, plan)?;
+        self.write_plan(plan)?;
+
         let path = self.history_path();
         let file = File::options().read(true).write(true).create(true).truncate(true).open(&path);
         file.map_err(|error| HarnessError::new(format!("create {}", path.display()), error))
+    }
+
+    /// Writes `plan.json`.
+    pub(crate) fn write_plan(&self, plan: &Plan) -> Result<(), HarnessError> {
+        self.write(PLAN_FILE, plan.to_json().as_bytes())
+    }
+
+    /// Adds steps to `plan.json`.
+    pub(crate) fn extend_plan(&self, steps: &[nemesis::internal::Step]) -> Result<(), HarnessError> {
+        let path = self.path.join(PLAN_FILE);
+        let read = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<nemesis::Plan>(&bytes)?));
+        let mut plan =
+            Plan::from(read.map_err(|error| HarnessError::new(format!("read {}", path.display()), error))?);
+
+        plan.0.extend_from_slice(steps);
+        plan.0.sort_by_key(|step| step.at);
+        self.write_plan(&plan)
     }
 
     /// Writes `value` as JSON to the file `name` of this run, atomically.

@@ -37,6 +37,12 @@ pub trait Cluster {
     /// Returns the operations and faults that the cluster supports.
     fn abilities(&self) -> Abilities;
 
+    /// Returns the same for the kinds of faults that [`Abilities`] cannot name. Those that are missing are not supported.
+    #[doc(hidden)]
+    fn named_faults(&self) -> crate::internal::NamedFaults {
+        Vec::new()
+    }
+
     /// Returns the nodes that currently report to be leader: none, one or, during an election, several.
     fn primaries(&self) -> Vec<NodeId>;
 

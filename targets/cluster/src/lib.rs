@@ -6,6 +6,8 @@
 mod abilities;
 mod cluster;
 mod error;
+#[doc(hidden)]
+pub mod internal;
 mod membership;
 mod redirect;
 mod roles;

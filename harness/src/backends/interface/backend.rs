@@ -2,8 +2,10 @@
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
 use crate::backends::docker::EngineOptions;
+use cluster::internal::{FaultSupport, NamedFaults};
 use cluster::{Abilities, Cluster, HarnessError};
-use history::FaultKind;
+use history::internal::Kind;
+use nemesis::internal::Registry;
 use systems::internal::SystemSpec;
 
 /// The number of spare nodes for membership changes. Only with `--on ssh` all remaining hosts are spare nodes.
@@ -160,6 +162,14 @@ impl Deployed {
         }
     }
 
+    /// Returns the same for the kinds of faults that [`Abilities`] cannot name.
+    pub fn named_faults(&self) -> NamedFaults {
+        match self {
+            Deployed::Cluster(cluster) => cluster.named_faults(),
+            Deployed::Enclosure(enclosure) => enclosure.named_faults(),
+        }
+    }
+
     /// Returns the cluster, for a caller that drives the nodes itself.
     ///
     /// # Errors
@@ -178,7 +188,7 @@ impl Deployed {
 pub struct Support {
     /// The host, if hosts can differ.
     pub host: Option<String>,
-    pub fault: FaultKind,
+    pub fault: Kind,
     /// `Ok` if it can; otherwise why not, and what to do.
     pub result: Result<(), String>,
 }
@@ -189,8 +199,12 @@ impl Support {
     /// # Errors
     /// Why it has created none.
     pub fn of(created: Result<Deployed, HarnessError>) -> Result<Vec<Support>, String> {
-        let faults = created.map_err(|error| error.to_string())?.abilities().faults;
-        Ok(faults.into_iter().map(|(fault, result)| Support { host: None, fault, result }).collect())
+        let deployed = created.map_err(|error| error.to_string())?;
+        let support = FaultSupport::from(deployed.abilities()).with_named(deployed.named_faults());
+        Ok(Registry::default()
+            .kinds()
+            .map(|fault| Support { host: None, result: support.check(&fault), fault })
+            .collect())
     }
 }
 

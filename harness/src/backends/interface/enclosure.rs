@@ -1,6 +1,7 @@
 //! Targets that run a whole test inside themselves, with another process of this program.
 
 use crate::backends::Target;
+use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Time;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,9 @@ use vm::{Identity, Notice, OnInterrupt};
 pub trait Enclosure {
     /// Returns the operations and faults that the nodes inside support.
     fn abilities(&self) -> Abilities;
+
+    /// Returns the same for the kinds of faults that [`Abilities`] cannot name.
+    fn named_faults(&self) -> NamedFaults;
 
     /// Returns what the program inside finds there.
     fn interior(&self) -> Interior;

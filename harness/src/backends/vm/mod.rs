@@ -44,8 +44,10 @@ impl Backend for VmOptions {
         self.engine.for_system(&request.system, false)?;
 
         // This cluster never starts: it only reports what its like in the machine can do.
-        let abilities = vm::abilities(netns::without_fault_checks(request)?.abilities());
-        let machine = Machine { options: self.clone(), system: request.system.clone().into(), abilities };
+        let inside = netns::without_fault_checks(request)?;
+        let (abilities, named_faults) = (vm::abilities(inside.abilities()), inside.named_faults());
+        let machine =
+            Machine { options: self.clone(), system: request.system.clone().into(), abilities, named_faults };
         Ok(Deployed::Enclosure(Box::new(machine)))
     }
 

@@ -145,7 +145,18 @@ pub fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
     let is_simulated = test.target == "sim" || test.workload.starts_with(workloads::maelstrom::PREFIX);
     let is_judged = !is_simulated && test.application.operations.is_none();
     let few = is_judged.then(|| checkers::coverage::hardly_succeeded(history)).flatten();
-    own.into_iter().chain(few.map(|why| Report::unknown("operations", why))).collect()
+    let required = if test.nemesis_optional { &[] } else { &test.named_faults.planned[..] };
+    own.into_iter()
+        .chain(of_named_faults(required, history))
+        .chain(few.map(|why| Report::unknown("operations", why)))
+        .collect()
+}
+
+/// Returns whether each of these kinds of faults took effect. The checker `coverage` knows only the basic kinds.
+pub fn of_named_faults(names: &[String], history: &History) -> Option<Report> {
+    let unlimited = Budget::new(std::time::Duration::MAX, usize::MAX);
+    let report = (!names.is_empty()).then(|| OwnFaultCoverage(names.to_vec()).check(history, &unlimited))?;
+    Some(Report { checker: "faults".into(), ..report })
 }
 
 /// Returns the report of a check that could not look.

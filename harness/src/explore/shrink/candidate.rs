@@ -1,8 +1,9 @@
 //! A run as an explicit list of operations and faults, from which parts can be left out.
 
 use crate::spec::operations::Operations;
-use history::{Fault, NodeId, Time};
-use nemesis::{Intent, PlanStep};
+use history::internal::{Fault, OpenFault};
+use history::{NodeId, Time};
+use nemesis::internal::{Action, Need, Step, describe};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
@@ -21,7 +22,7 @@ pub struct Candidate {
     /// The operations that the clients send, with their times.
     pub operations: Operations,
     /// The faults and repairs, with their times.
-    pub faults: Vec<PlanStep>,
+    pub faults: Vec<Step>,
 }
 
 impl Display for Candidate {
@@ -38,8 +39,15 @@ impl Display for Candidate {
 impl Candidate {
     /// Returns the number of operations, and the number of faults, among which repairs do not count.
     pub fn size(&self) -> (usize, usize) {
-        let faults = self.faults.iter().filter(|step| !step.intent.is_repair()).count();
+        let faults = self.faults.iter().filter(|step| !step.action.is_repair()).count();
         (self.operations.main.len() + self.operations.finale.len(), faults)
+    }
+
+    /// Returns whether one of its faults has this need.
+    pub fn needs(&self, need: Need) -> bool {
+        self.faults
+            .iter()
+            .any(|step| !step.action.is_repair() && describe(&step.action.kind()).needs.contains(&need))
     }
 
     /// Leaves out all operations and faults after the time `last` of the main phase, and the final reads.
@@ -57,8 +65,8 @@ impl Candidate {
             call.node = NodeId((call.node.0 - 1) % nodes + 1);
         }
         let faults = std::mem::take(&mut self.faults).into_iter();
-        let kept = faults.filter_map(|step| match step.intent {
-            Intent::Fault(fault) => Some(PlanStep { intent: Intent::Fault(within(fault, nodes)?), ..step }),
+        let kept = faults.filter_map(|step| match step.action {
+            Action::Exact(fault) => Some(Step { action: Action::Exact(within(fault, nodes)?), ..step }),
             _ => Some(step),
         });
         self.faults = kept.collect();
@@ -114,39 +122,43 @@ impl Candidate {
 }
 
 /// Returns the part of a fault that concerns the first nodes; `None` if there is none.
-fn within(fault: Fault, nodes: u16) -> Option<Fault> {
-    let is_left = |node: &NodeId| node.0 <= nodes;
-    let keep = |mut these: Vec<NodeId>| {
-        these.retain(is_left);
-        (!these.is_empty()).then_some(these)
+fn within(mut fault: Fault, count: u16) -> Option<Fault> {
+    use history::Fault::{
+        Crash, Cut, Damage, Impair, Kill, Members, Pause, Press, Repair, Resume, Sicken, Skew, Start,
+        Terminate,
     };
-    Some(match fault {
-        Fault::Cut { shape, mut links } => {
-            links.retain(|link| is_left(&link.from) && is_left(&link.to));
-            (!links.is_empty()).then_some(Fault::Cut { shape, links })?
+    let is_left = |node: &NodeId| node.0 <= count;
+
+    let remaining = match &mut fault {
+        Fault::Basic(Cut { links, .. } | Impair { links, .. }) => {
+            links.retain(|link| link.ends().iter().all(|end| end.node().as_ref().is_none_or(is_left)));
+            links.len()
         }
-        Fault::Impair { mut links, trouble } => {
-            links.retain(|link| is_left(&link.from) && is_left(&link.to));
-            (!links.is_empty()).then_some(Fault::Impair { links, trouble })?
+        Fault::Open(OpenFault { nodes, .. })
+        | Fault::Basic(
+            Kill { nodes }
+            | Terminate { nodes }
+            | Crash { nodes, .. }
+            | Start { nodes }
+            | Pause { nodes }
+            | Resume { nodes }
+            | Skew { nodes, .. }
+            | Sicken { nodes, .. }
+            | Press { nodes, .. }
+            | Damage { nodes, .. },
+        ) => {
+            nodes.retain(is_left);
+            nodes.len()
         }
-        Fault::Kill { nodes } => Fault::Kill { nodes: keep(nodes)? },
-        Fault::Terminate { nodes } => Fault::Terminate { nodes: keep(nodes)? },
-        Fault::Crash { nodes, unsynced } => Fault::Crash { nodes: keep(nodes)?, unsynced },
-        Fault::Start { nodes } => Fault::Start { nodes: keep(nodes)? },
-        Fault::Pause { nodes } => Fault::Pause { nodes: keep(nodes)? },
-        Fault::Resume { nodes } => Fault::Resume { nodes: keep(nodes)? },
-        Fault::Skew { nodes, jump_ms, rate_ppm } => Fault::Skew { nodes: keep(nodes)?, jump_ms, rate_ppm },
-        Fault::Sicken { nodes, illness } => Fault::Sicken { nodes: keep(nodes)?, illness },
-        Fault::Press { nodes, pressure } => Fault::Press { nodes: keep(nodes)?, pressure },
-        repair @ Fault::Damage { .. } if repair.is_repair() => repair,
-        Fault::Damage { nodes, damage } => Fault::Damage { nodes: keep(nodes)?, damage },
-        other @ (Fault::Members { .. } | Fault::Repair { .. }) => other,
-    })
+        Fault::Basic(Members { .. } | Repair { .. }) | Fault::Repair(_) => return Some(fault),
+    };
+    (remaining > 0).then_some(fault)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use history::internal::End;
     use history::{Call, Key, Link};
     use workloads::ScheduledCall;
 
@@ -158,8 +170,10 @@ mod tests {
             call: Call::Read { key: Key(0) },
         };
         let link = |from, to| Link { from: NodeId(from), to: NodeId(to) };
-        let cut = Fault::Cut { shape: "halves".to_owned(), links: vec![link(1, 2), link(1, 5)] };
-        let kill = Fault::Kill { nodes: vec![NodeId(4)] };
+        let replies = Link::between(End::Node(NodeId(2)), End::Clients);
+        let cut =
+            history::Fault::Cut { shape: "halves".to_owned(), links: vec![link(1, 2), link(1, 5), replies] };
+        let kill = history::Fault::Kill { nodes: vec![NodeId(4)] };
         Candidate {
             seed: 1,
             nodes: 5,
@@ -171,8 +185,8 @@ mod tests {
                 own_final: false,
             },
             faults: vec![
-                PlanStep::at(Time::from_millis(100), Intent::Fault(cut)),
-                PlanStep::at(Time::from_millis(200), Intent::Fault(kill)),
+                Step::exact(Time::from_millis(100), cut.into()),
+                Step::exact(Time::from_millis(200), kill.into()),
             ],
         }
     }
@@ -183,10 +197,10 @@ mod tests {
         assert_eq!((smaller.nodes, smaller.clients, smaller.size()), (3, 2, (3, 1)));
         assert_eq!(smaller.operations.main[0].node, NodeId(2));
         assert_eq!(smaller.operations.finale[0].client, 0, "it is the client of the first operation");
-        let Intent::Fault(Fault::Cut { links, .. }) = &smaller.faults[0].intent else {
+        let Action::Exact(Fault::Basic(history::Fault::Cut { links, .. })) = &smaller.faults[0].action else {
             panic!("{smaller:?}")
         };
-        assert_eq!(links.len(), 1);
+        assert_eq!(links.len(), 2, "the clients are no node that could be left out");
     }
 
     #[test]

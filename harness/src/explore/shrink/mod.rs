@@ -24,9 +24,9 @@ use candidate::Candidate;
 use checkers::{Anomaly, Report, Verdict};
 use cluster::HarnessError;
 use found_anomaly::FoundAnomaly;
-use history::{Fault, History, Time};
+use history::{History, Time};
 use minimize::minimize;
-use nemesis::{Intent, Plan};
+use nemesis::internal::Need;
 use rayon::prelude::*;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -339,9 +339,7 @@ impl Search {
 
     /// Finds the smallest cluster. Nodes that join have the numbers after the first members, so these must all stay.
     fn leave_out_nodes(&mut self) {
-        let changes_members =
-            |step: &nemesis::PlanStep| matches!(step.intent, Intent::Fault(Fault::Members { .. }));
-        if !self.has_roles && !self.best.faults.iter().any(changes_members) {
+        if !self.has_roles && !self.best.needs(Need::Spares) {
             let mut sizes = 1..self.best.nodes;
             sizes.find(|nodes| {
                 let fewer = self.best.clone().with_nodes(*nodes);
@@ -457,7 +455,7 @@ impl Search {
         self.base.clone().seed(candidate.seed).nodes(candidate.nodes).time_limit(candidate.time).with(
             |spec| {
                 spec.concurrency = Some(candidate.clients.to_string());
-                spec.faults = Faults::Plan(Input::Value(Plan(candidate.faults.clone())));
+                spec.faults = Faults::of_steps(candidate.faults.clone());
                 spec.operations = Some(Input::Value(candidate.operations.clone()));
             },
         )

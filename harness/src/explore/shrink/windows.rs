@@ -5,7 +5,7 @@ use super::candidate::Candidate;
 use crate::spec::operations::Operations;
 use checkers::{Anomaly, Report, fault_spans};
 use history::{Event, History, Op, Phase, Time};
-use nemesis::{Intent, PlanStep};
+use nemesis::internal::Step;
 use std::time::Duration;
 
 /// The number of anomalies that are tried.
@@ -66,7 +66,7 @@ fn window(
     events.dedup();
     let step = |event: usize| match &history.entries()[event].event {
         Event::Inject(fault) if time(event) < to => {
-            Some(PlanStep::at(Time::ZERO + time(event).since(from), Intent::Fault((**fault).clone())))
+            Some(Step::exact(Time::ZERO + time(event).since(from), (**fault).clone().into()))
         }
         _ => None,
     };
@@ -121,7 +121,7 @@ mod tests {
             circles: Vec::new(),
         };
         let parts = around(&whole, &Report::invalid("rule", "", vec![anomaly]), &history);
-        assert_eq!(parts[0].faults, [PlanStep::at(Time::ZERO, Intent::Fault(pause))]);
+        assert_eq!(parts[0].faults, [Step::exact(Time::ZERO, pause.into())]);
         assert_eq!(
             (parts[0].times()[1], parts[0].time),
             (Time::from_millis(300), Duration::from_millis(601))

@@ -1,0 +1,76 @@
+//! From the options of a test to its plan of faults.
+//!
+//! The options are parsed once, to [`RequestedFaults`], which say what the cluster needs. When the cluster has reported what it
+//! supports, a [`FaultPlanner`] draws the [`PlannedFaults`].
+
+mod planned;
+mod requested;
+mod tolerated;
+
+pub use planned::{FaultPlanner, PlannedFaults};
+pub use requested::RequestedFaults;
+pub use tolerated::{DEFAULT_FAULTS, tolerated_faults};
+
+use super::TestSpec;
+use cluster::HarnessError;
+use history::{Event, History, Phase, Rng, Time};
+use nemesis::internal::{Registry, Request, Step};
+use systems::internal::SystemSpec;
+
+/// The name of the file in the run directory with a copy of the nemesis file.
+pub const NEMESIS_FILE: &str = "nemesis.toml";
+
+/// The name of the file in the run directory with the plan.
+pub const PLAN_FILE: &str = "plan.json";
+
+/// The default number of nodes.
+const DEFAULT_NODES: u16 = 5;
+
+/// Returns the number of nodes of a run: that of `--nodes`, or one that `rng` chooses with `--swarm`, or 5.
+pub fn number_of_nodes(args: &TestSpec, rng: &Rng) -> u16 {
+    args.nodes.unwrap_or_else(|| if args.swarm { nemesis::swarm_size(rng) } else { DEFAULT_NODES })
+}
+
+/// Returns the words that faults can have for a system.
+pub fn registry(system: &SystemSpec) -> Registry {
+    let application = system.application();
+    Registry::new(application.own.faults(), application.own.triggers(), application.roles.clone())
+}
+
+/// Refuses faults that select the leader of a system that reports none.
+///
+/// # Errors
+/// If there is such a fault.
+pub fn check_leader<'r>(
+    system: &SystemSpec,
+    faults: impl IntoIterator<Item = &'r Request>,
+) -> Result<(), HarnessError> {
+    let Some(fault) = faults.into_iter().find(|fault| fault.needs_leader() && !system.reports_leader())
+    else {
+        return Ok(());
+    };
+
+    let why = format!("the nodes of {} do not report which of them is the leader", system.name());
+    Err(HarnessError::new(format!("inject {}", registry(system).print(fault)), why).advise(
+        "Select other nodes or moments, or add the probe `leader` to [cluster] in the definition (docs/reference/definitions.md).",
+    ))
+}
+
+/// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them.
+pub fn recorded_steps(history: &History) -> Vec<Step> {
+    let (mut main, mut begin, mut faults) = (false, Time::ZERO, Vec::new());
+    for entry in history.entries() {
+        match &entry.event {
+            Event::Phase(phase) => (main, begin) = (*phase == Phase::Main, entry.time),
+            Event::Inject(fault) if main => {
+                let at = Time::ZERO + entry.time.since(begin);
+                faults.push(Step::exact(at, (**fault).clone().into()));
+            }
+            _ => {}
+        }
+    }
+    faults
+}
+
+#[cfg(all(test, feature = "cli"))]
+mod tests;

@@ -1,0 +1,245 @@
+//! Draws the plan of a run from the faults that were requested and those that its cluster supports.
+
+use super::requested::{RequestedFaults, with_hint};
+use super::tolerated::{documented_faults, is_default, left_out, obstacle, tolerated_faults};
+use super::{check_leader, registry};
+use crate::spec::TestSpec;
+use cluster::HarnessError;
+use cluster::internal::FaultSupport;
+use history::internal::{End, Kind, Trigger};
+use history::{FaultKind, Rng};
+use nemesis::internal::{Intent, Need, Order, Plan, Request, Schedule, Selection, describe};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use systems::internal::SystemSpec;
+
+/// The default average duration of a fault.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The faults of a run: those that were requested, and the plan of when each is injected.
+#[derive(Debug)]
+pub struct PlannedFaults {
+    /// The faults as a list for `--nemesis`; `none` if the run follows a given plan.
+    pub nemesis: String,
+    /// The kinds of faults that the run injects.
+    pub kinds: Vec<Kind>,
+    /// The plan of the run: which fault is injected when.
+    pub plan: Plan,
+    /// The average duration of a fault, and the average time from the beginning of one fault to that of the next.
+    pub interval: Duration,
+    /// The requested faults that the target does not support, with the reason.
+    pub missing: BTreeMap<Kind, String>,
+    /// The faults that would have been chosen for the user, but not with this system, target or number of nodes; with the reason.
+    pub left_out: BTreeMap<Kind, String>,
+    /// Whether only the seed chose the kinds, so that none of them has to take effect.
+    pub optional: bool,
+    /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
+    pub extensible: Option<Schedule>,
+    /// Whether each step of the plan waits until the system has recovered from the one before.
+    pub paced: bool,
+}
+
+/// What the faults of a run are planned for.
+#[derive(Clone, Copy)]
+pub struct FaultPlanner<'p> {
+    pub spec: &'p TestSpec,
+    pub system: &'p SystemSpec,
+    pub nodes: u16,
+    pub support: &'p FaultSupport,
+}
+
+impl PlannedFaults {
+    /// Returns whether one of the faults has this need.
+    pub fn needs(&self, need: Need) -> bool {
+        self.kinds.iter().any(|kind| describe(kind).needs.contains(&need))
+    }
+
+    /// Returns those kinds that the released types can name.
+    pub fn basic_kinds(&self) -> Vec<FaultKind> {
+        self.kinds.iter().filter_map(Kind::basic).collect()
+    }
+
+    /// Returns the names of those kinds that `is_selected` accepts and that must take effect.
+    pub fn required(&self, is_selected: impl Fn(&Kind) -> bool) -> Vec<String> {
+        self.kinds.iter().filter(|kind| !self.optional && is_selected(kind)).map(Kind::to_string).collect()
+    }
+}
+
+impl FaultPlanner<'_> {
+    /// Plans the requested faults. `rng` chooses what they leave open.
+    ///
+    /// # Errors
+    /// If the cluster lacks something that they name, or does not support one of them.
+    pub fn plan(self, requested: &RequestedFaults, rng: &Rng) -> Result<PlannedFaults, HarnessError> {
+        let mut schedule = self.schedule(requested, rng)?;
+        let mut given = if let RequestedFaults::Plan(plan) = requested { Some(plan.clone()) } else { None };
+        let steps = || given.iter().flat_map(|plan| &plan.0);
+
+        let of_requests = schedule.requests().try_for_each(|request| self.check_request(request));
+        let of_steps = || {
+            steps()
+                .try_for_each(|step| self.check_parts(&step.action.kind(), step.action.intent(), step.when))
+        };
+        of_requests
+            .and_then(|()| of_steps())
+            .map_err(|why| HarnessError::new("inject the requested faults", why))?;
+
+        let requested_kinds = schedule.requests().map(|request| request.intent.kind.clone());
+        let mut kinds: BTreeSet<Kind> =
+            requested_kinds.chain(steps().map(|step| step.action.kind())).collect();
+        let missing = self.missing(&kinds)?;
+        kinds.retain(|kind| !missing.contains_key(kind));
+        schedule.retain(|request| kinds.contains(&request.intent.kind));
+        given.iter_mut().for_each(|plan| plan.0.retain(|step| kinds.contains(&step.action.kind())));
+
+        // Otherwise the user has chosen when faults or operations end.
+        let is_open = given.is_none()
+            && self.spec.operations.is_none()
+            && schedule.timing.stop.is_none()
+            && !self.spec.no_heal;
+        Ok(PlannedFaults {
+            nemesis: registry(self.system).print_list(&schedule),
+            kinds: Vec::from_iter(kinds),
+            plan: given.map_or_else(|| self.draw(&schedule, rng), Ok)?,
+            interval: schedule.interval,
+            missing,
+            left_out: self.left_out(requested)?,
+            optional: matches!(requested, RequestedFaults::Tolerated),
+            paced: schedule.order.paced,
+            extensible: is_open.then(|| for_extension(schedule)),
+        })
+    }
+
+    /// Draws the intent for a fault that is to be injected at once.
+    ///
+    /// # Errors
+    /// If its text is invalid, or this cluster cannot have it.
+    pub fn intent(self, text: &str, rng: &mut Rng) -> Result<Intent, String> {
+        let choices = registry(self.system).parse(text).map_err(|error| with_hint(&error))?;
+        choices.iter().try_for_each(|request| self.check_request(request))?;
+        check_leader(self.system, &choices).map_err(|error| error.why)?;
+
+        let is_plain = |it: &&Request| it.when.is_none() && it.weight == 1 && it.lasting.is_none();
+        let request = rng.pick(&choices).filter(is_plain);
+        let request = request.ok_or_else(|| {
+            format!("{text}: name a fault without `@`, weight and lasting, such as kill:one")
+        })?;
+        self.support.check(&request.intent.kind).map_err(|why| format!("{text}: {why}"))?;
+        Ok(request.draw_once(rng))
+    }
+
+    /// Returns the faults of this run with their timing: those that were requested, or the part of them that a swarm draws.
+    fn schedule(self, requested: &RequestedFaults, rng: &Rng) -> Result<Schedule, HarnessError> {
+        let FaultPlanner { spec, system, nodes, support } = self;
+        let usual_interval =
+            || if spec.swarm { nemesis::swarm_interval(DEFAULT_INTERVAL, rng) } else { DEFAULT_INTERVAL };
+        let interval = spec.nemesis_interval.unwrap_or_else(usual_interval);
+        let possible = |mut faults: Vec<Request>| {
+            faults.retain(|fault| obstacle(fault, system, nodes, support).is_none());
+            faults
+        };
+
+        let schedule = match requested {
+            RequestedFaults::Plan(_) => return Ok(Schedule::new(Vec::new(), interval)),
+            RequestedFaults::Listed(file) => {
+                file.schedule(&possible(tolerated_faults(system, support)?), interval)
+            }
+            RequestedFaults::Tolerated => {
+                Schedule::new(possible(documented_faults(system, support)?), interval)
+            }
+            RequestedFaults::Default => {
+                let mut faults = possible(tolerated_faults(system, support)?);
+                faults.retain(|fault| is_default(&fault.intent.kind));
+                let order = Order { sparse: self.lacks_replicas(), ..Order::default() };
+                Schedule { order, ..Schedule::new(faults, interval) }
+            }
+        };
+        check_leader(system, schedule.requests())?;
+
+        let mut schedule = match spec.swarm {
+            // A nemesis file has its own times.
+            true if spec.faults.is_written() => schedule.swarm(&support.messages, rng),
+            true => schedule.swarm_with_races(&support.messages, !spec.on.properties().is_simulated, rng),
+            false => schedule,
+        };
+        // A swarm may add a fault that needs a leader.
+        schedule.retain(|fault| !fault.needs_leader() || system.reports_leader());
+        Ok(schedule)
+    }
+
+    fn draw(self, schedule: &Schedule, rng: &Rng) -> Result<Plan, HarnessError> {
+        let plan = schedule.plan(self.spec.time_limit, rng.split("plan")).map_err(|why| {
+            HarnessError::new("plan the faults", why)
+                .advise("Use a shorter --time-limit or a longer --nemesis-interval, and `tribunal sweep` for many runs.")
+        })?;
+        Ok(if self.system.reports_leader() { plan } else { plan.without_leaders() })
+    }
+
+    /// Checks that the cluster has all that a request names.
+    fn check_request(self, request: &Request) -> Result<(), String> {
+        let named = request
+            .intent
+            .check_nodes(self.nodes)
+            .and_then(|()| request.check_messages(&self.support.messages));
+        named.map_err(|why| format!("{}: {why}", registry(self.system).print(request)))?;
+        self.check_parts(&request.intent.kind, Some(&request.intent), request.when)
+    }
+
+    /// Checks what requests and the steps of plans have in common.
+    fn check_parts(self, kind: &Kind, intent: Option<&Intent>, when: Option<Trigger>) -> Result<(), String> {
+        // Only the spellings of older files can name a fault that the definition lacks.
+        if kind.is_own() && !self.system.application().own.faults().contains_key(kind.name()) {
+            return Err(format!("{} has no [[fault]] {:?}", self.system.name(), kind.name()));
+        }
+
+        let properties = self.spec.on.properties();
+        if matches!(when, Some(Trigger::Log(_))) && !properties.has_live_logs {
+            let why = "triggers need the logs of nodes, which arrive from other hosts only when they exit; use --on netns";
+            return Err(why.to_owned());
+        }
+        if intent.is_some_and(|intent| intent.named_ends().contains(&End::Clients))
+            && !properties.cuts_client_links
+        {
+            return Err("links of clients can be cut only with --on netns, docker or vm".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns those of these kinds that the cluster does not support, with the reason, if the user permits that.
+    fn missing(self, kinds: &BTreeSet<Kind>) -> Result<BTreeMap<Kind, String>, HarnessError> {
+        let unsupported = |kind: &Kind| Some((kind.clone(), self.support.check(kind).err()?));
+        let missing: BTreeMap<Kind, String> = kinds.iter().filter_map(unsupported).collect();
+
+        match missing.first_key_value().filter(|_| !self.spec.allow_missing) {
+            Some((kind, why)) => Err(HarnessError::new(format!("inject {kind}"), why)
+                .advise("`tribunal doctor` shows what each target supports; --allow-missing continues without this fault.")),
+            None => Ok(missing),
+        }
+    }
+
+    /// Returns the kinds that are left out although the user did not exclude them, each with the reason.
+    fn left_out(self, requested: &RequestedFaults) -> Result<BTreeMap<Kind, String>, HarnessError> {
+        let wanted: fn(&Kind) -> bool = match requested {
+            RequestedFaults::Default => is_default,
+            RequestedFaults::Tolerated => |_| true,
+            RequestedFaults::Listed(file) if file.list.faults == Selection::All => |_| true,
+            RequestedFaults::Listed(_) | RequestedFaults::Plan(_) => return Ok(BTreeMap::new()),
+        };
+        left_out(wanted, self.system, self.nodes, self.support)
+    }
+
+    /// Returns whether one fault can stop a whole application, and its definition does not say which faults it tolerates.
+    fn lacks_replicas(self) -> bool {
+        let (system, nodes) = (self.system, self.nodes);
+        let SystemSpec::Defined(definition) = system else { return false };
+        let has_single_node =
+            nodes == 1 || system.application().roles.iter().any(|(_, nodes)| nodes.len() == 1);
+        !definition.speaks_maelstrom() && !definition.has_guarantees() && has_single_node
+    }
+}
+
+/// Returns the schedule from which a main phase is extended. Each fault that has not taken effect then comes by itself.
+fn for_extension(mut schedule: Schedule) -> Schedule {
+    schedule.faults.append(&mut schedule.last);
+    Schedule { order: Order { together: schedule.order.together, ..Order::default() }, ..schedule }
+}

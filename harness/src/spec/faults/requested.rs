@@ -1,0 +1,107 @@
+//! The faults that the user has requested, before a cluster exists.
+
+use super::registry;
+use crate::backends::interface::Disks;
+use crate::spec::{Faults, Input, TestSpec, suggest};
+use cluster::HarnessError;
+use history::{MessageKind, Rng};
+use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, describe};
+use std::path::Path;
+use systems::internal::SystemSpec;
+
+/// The parsed form of [`Faults`].
+#[derive(Debug, Clone)]
+pub enum RequestedFaults {
+    /// The usual ones, as far as the system tolerates them.
+    Default,
+    /// Any that the system tolerates: the seed chooses among them.
+    Tolerated,
+    /// Those of `--nemesis` or of a nemesis file.
+    Listed(Box<NemesisFile>),
+    /// Each with its time.
+    Plan(Plan),
+}
+
+impl RequestedFaults {
+    /// Parses the faults of a test with this number of nodes. `rng` chooses what the steps of a plan leave open.
+    ///
+    /// # Errors
+    /// If they are invalid.
+    pub fn parse(
+        spec: &TestSpec,
+        system: &SystemSpec,
+        nodes: u16,
+        rng: &Rng,
+    ) -> Result<RequestedFaults, HarnessError> {
+        let listed = |file| RequestedFaults::Listed(Box::new(file));
+        match &spec.faults {
+            Faults::Default if spec.swarm => Ok(RequestedFaults::Tolerated),
+            Faults::Default => Ok(RequestedFaults::Default),
+            Faults::List(list) => match registry(system).parse_list(list) {
+                Ok(list) => Ok(listed(list.into())),
+                Err(error) => Err(HarnessError::new("use --nemesis", with_hint(&error))),
+            },
+            Faults::File { file, text } => NemesisFile::read(text, &registry(system))
+                .map(listed)
+                .map_err(|why| HarnessError::new(format!("use the nemesis file {}", file.display()), why)),
+            Faults::Plan(plan) => {
+                let failed = |why| {
+                    let name = plan.file().unwrap_or(Path::new("of the test"));
+                    HarnessError::new(format!("follow the plan {}", name.display()), why)
+                        .advise("See docs/reference/plans.md for the format of plans.")
+                };
+                let plan = Plan::read(&plan.text(), &registry(system), nodes, rng.split("open steps"));
+                plan.map(RequestedFaults::Plan).map_err(failed)
+            }
+        }
+    }
+
+    /// Returns whether one of the faults may have this need.
+    pub fn needs(&self, need: Need) -> bool {
+        match self {
+            RequestedFaults::Default => {
+                super::DEFAULT_FAULTS.iter().any(|kind| describe(&(*kind).into()).needs.contains(&need))
+            }
+            RequestedFaults::Tolerated => true,
+            RequestedFaults::Listed(file) => file.list.faults.needs(need) || file.list.last.needs(need),
+            RequestedFaults::Plan(plan) => {
+                plan.0.iter().any(|step| describe(&step.action.kind()).needs.contains(&need))
+            }
+        }
+    }
+
+    /// Returns whether nodes get lossy disks: if faults need them, and the target can have them.
+    pub fn get_lossy_disks(&self, spec: &TestSpec) -> bool {
+        self.needs(Need::LossyDisks)
+            && match spec.on.properties().disks {
+                Disks::Local => linux::disk::check_support_at(&spec.store).is_ok(),
+                Disks::Remote => true,
+                Disks::Simulated | Disks::Foreign => false,
+            }
+    }
+
+    /// Returns whether clocks may be changed. A cluster that takes its faults by hand begins with an empty plan, and may get any.
+    pub fn may_change_clocks(&self, spec: &TestSpec) -> bool {
+        let is_by_hand = matches!(&spec.faults, Faults::Plan(Input::Value(plan)) if plan.0.is_empty());
+        is_by_hand || self.needs(Need::Clocks)
+    }
+
+    /// Returns the kinds of messages that the faults name. Which ones a program has shows only when it runs.
+    pub fn named_messages(&self) -> Vec<MessageKind> {
+        let RequestedFaults::Listed(file) = self else { return Vec::new() };
+        let requests =
+            [&file.list.faults, &file.list.last].into_iter().flat_map(|selection| selection.or_all(&[]));
+        requests.flat_map(Request::messages).collect()
+    }
+}
+
+/// Returns the text of an error, with the kind that was probably meant.
+pub(super) fn with_hint(error: &FaultError) -> String {
+    match error {
+        FaultError::UnknownKind { name, known } => {
+            let hint = suggest::hint(name, known.iter().map(String::as_str));
+            format!("unknown kind of fault {name:?}{hint}; known: {}, all, none", known.join(", "))
+        }
+        FaultError::Invalid(why) => why.clone(),
+    }
+}

@@ -1,0 +1,165 @@
+use super::*;
+use crate::cli::spec_of_words;
+use crate::spec::{Faults, Input};
+use cluster::Abilities;
+use cluster::internal::FaultSupport;
+use history::{FaultKind, MessageKind};
+use nemesis::internal::Need;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+fn planned_with(args: &[&str]) -> Result<PlannedFaults, HarnessError> {
+    planned_for("raft", args, 1)
+}
+
+fn planned_for(system: &str, args: &[&str], seed: u64) -> Result<PlannedFaults, HarnessError> {
+    let args = spec_of_words(&[&[system], args].concat());
+    let mut faults: BTreeMap<_, _> = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
+    faults.insert(FaultKind::Crash, Err("no power switch".to_owned()));
+    let support = FaultSupport::from(Abilities { faults, ..Abilities::default() });
+
+    let (system, rng) = (systems::internal::find(system)?, Rng::new(seed));
+    let requested = RequestedFaults::parse(&args, &system, 5, &rng)?;
+    FaultPlanner { spec: &args, system: &system, nodes: 5, support: &support }.plan(&requested, &rng)
+}
+
+fn requested(faults: Faults) -> RequestedFaults {
+    let spec = TestSpec { faults, ..TestSpec::new("etcd-admin") };
+    RequestedFaults::parse(&spec, &systems::internal::find(&spec.system).unwrap(), 9, &Rng::new(1)).unwrap()
+}
+
+fn list(text: &str) -> Faults {
+    Faults::List(text.to_owned())
+}
+
+fn file(text: &str) -> Faults {
+    Faults::File { file: "nemesis.toml".into(), text: text.to_owned() }
+}
+
+#[test]
+fn no_fault_is_planned_for_the_leader_of_a_system_that_reports_none() {
+    let count = |system, args: &[&str], word| {
+        let plans =
+            (0..tiers::scaled(12, 50)).map(|seed| format!("{:?}", planned_for(system, args, seed).unwrap()));
+        plans.filter(|plan| plan.contains(word)).count()
+    };
+    for (args, word) in [(&[][..], "Primaries"), (&["--swarm"], "Primaries"), (&["--swarm"], "NewLeader")] {
+        assert!(count("etcd", args, word) > 0, "{args:?} {word}");
+        assert_eq!(count("nats", args, word), 0, "{args:?} {word}");
+    }
+    for fault in ["kill:primaries", "pause@new-leader"] {
+        planned_for("etcd", &["--nemesis", fault], 1).unwrap();
+        let refused = planned_for("nats", &["--nemesis", fault], 1).unwrap_err().to_string();
+        assert!(refused.contains(fault) && refused.contains("do not report"), "{refused}");
+    }
+}
+
+#[test]
+fn unsupported_faults_are_refused_without_allow_missing() {
+    let refused = planned_with(&["--nemesis", "kill,crash"]).unwrap_err().to_string();
+    assert!(refused.contains("no power switch") && refused.contains("--allow-missing"), "{refused}");
+    let asked_for = planned_with(&["--nemesis", "kill,crash", "--allow-missing"]).unwrap();
+    assert_eq!(asked_for.kinds, [FaultKind::Kill]);
+    assert_eq!(asked_for.missing.get(&FaultKind::Crash.into()).map(String::as_str), Some("no power switch"));
+    assert!(asked_for.plan.0.iter().all(|step| step.action.kind() == FaultKind::Kill));
+    assert!(!asked_for.plan.0.is_empty());
+    let all = planned_with(&["--nemesis", "all"]).unwrap();
+    let can: Vec<FaultKind> = FaultKind::survivable().filter(|kind| *kind != FaultKind::Crash).collect();
+    assert!(
+        all.kinds == can && all.missing.is_empty(),
+        "all that the target supports and a correct system survives"
+    );
+}
+
+#[test]
+fn all_faults_may_coincide_and_are_still_those_that_the_system_tolerates() {
+    let kinds = |list| planned_for("gossip", &["--nemesis", list], 1).unwrap().kinds;
+    assert_eq!(kinds("all,together"), kinds("all"));
+    assert_ne!(
+        kinds("all"),
+        planned_with(&["--nemesis", "all"]).unwrap().kinds,
+        "gossip does not tolerate all of them"
+    );
+}
+
+#[test]
+fn a_misspelt_fault_is_refused_with_the_one_that_was_meant() {
+    let refused = planned_with(&["--nemesis", "kill,member"]).unwrap_err().to_string();
+    assert!(refused.contains("\"member\" (did you mean \"members\"?); known: partition"), "{refused}");
+}
+
+#[test]
+fn only_the_kinds_of_faults_have_needs_and_no_other_words() {
+    let plan = |text: &str| Faults::Plan(Input::Text { file: "plan.json".into(), text: text.to_owned() });
+    let needs =
+        |faults: Faults| [Need::LossyDisks, Need::Spares].map(|need| requested(faults.clone()).needs(need));
+
+    for faults in [
+        Faults::Default,
+        list("packets:loss=members,pause@received:disk"),
+        file("# no disk, no crash\nfaults = 'pause' # the members stay"),
+        file("[[fault]]\nown = 'disk'\nof = 'all'\nwhen = 'received:members'"),
+        plan(r#"[[1, "damage:flip-bit:file=members/disk.crash"]]"#),
+        plan("// no disk\n[[1, {\"own\": {\"name\": \"crash\", \"of\": \"all\"}}]]"),
+    ] {
+        assert_eq!(needs(faults.clone()), [false, false], "{faults:?}");
+    }
+
+    assert_eq!(needs(list("kill, crash:all@end")), [true, false]);
+    assert_eq!(needs(list("kill,all@end")), [true, true]);
+    assert_eq!(needs(file("[[fault]]\nkind = \"\\u006dembers\"")), [false, true]);
+    assert_eq!(
+        needs(plan(r#"[[1, {"fault": {"sicken": {"nodes": [9], "illness": "full"}}}]]"#)),
+        [true, false]
+    );
+}
+
+#[test]
+fn only_messages_that_faults_aim_at_are_named() {
+    let named =
+        |faults| Vec::from_iter(requested(faults).named_messages().iter().map(MessageKind::to_string));
+
+    let typed = "partition:flap=200ms,packets:loss=gossip,kill@received:vote,packets:hold=sync@end";
+    assert_eq!(named(list(typed)), ["vote", "gossip", "sync"]);
+    assert_eq!(named(file("# not received:vote\nfaults = 'packets:loss=5%:only=gossip'")), ["gossip"]);
+}
+
+#[test]
+fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
+    let (directory, faults) =
+        (tempfile::tempdir().unwrap(), "kill:loop:times=2..4,clock,pause:all@end,rounds,paced");
+    let path = directory.path().join("nemesis.toml");
+    std::fs::write(&path, format!("faults = {faults:?}")).unwrap();
+
+    let spec = TestSpec { faults: Faults::read_file(&path).unwrap(), ..TestSpec::new("raft") };
+    let (system, rng) = (systems::internal::find("raft").unwrap(), Rng::new(1));
+    let support = FaultSupport::from(Abilities {
+        faults: FaultKind::ALL.map(|kind| (kind, Ok(()))).into(),
+        ..Abilities::default()
+    });
+    let planner = FaultPlanner { spec: &spec, system: &system, nodes: 5, support: &support };
+    let from_file = planner.plan(&RequestedFaults::parse(&spec, &system, 5, &rng).unwrap(), &rng).unwrap();
+
+    let typed = planned_with(&["--nemesis", faults]).unwrap();
+    assert!(from_file.paced && from_file.plan.0.len() > 6);
+    assert_eq!((from_file.plan, from_file.nemesis), (typed.plan, typed.nemesis));
+}
+
+#[test]
+fn faults_on_unknown_nodes_are_refused() {
+    let refused = planned_with(&["--nemesis", "pause:n6"]).unwrap_err().to_string();
+    assert!(refused.contains("n6 is not in a cluster of 5 nodes"), "{refused}");
+}
+
+#[test]
+fn a_swarm_equals_the_faults_that_it_chose() {
+    let swarm = planned_with(&["--swarm"]).unwrap();
+    let interval = format!("{}ms", swarm.interval.as_millis());
+    let typed = planned_with(&["--nemesis", &swarm.nemesis, "--nemesis-interval", &interval]).unwrap();
+    assert_eq!(typed.plan, swarm.plan);
+    assert!(!swarm.basic_kinds().contains(&FaultKind::Crash), "the target does not support crashes");
+    let fixed = planned_with(&["--swarm", "--nemesis", "kill,pause", "--nemesis-interval", "3s"]).unwrap();
+    assert_eq!(fixed.interval, Duration::from_secs(3));
+    let among = [FaultKind::Kill, FaultKind::Pause];
+    assert!(fixed.basic_kinds().iter().all(|kind| among.contains(kind)), "{:?}", fixed.kinds);
+}
