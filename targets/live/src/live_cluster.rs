@@ -189,6 +189,78 @@ impl<G> LiveCluster<G> {
     }
 }
 
+impl<G: Platform> LiveCluster<G> {
+    /// Sets up the hosts, and starts the tasks that inject faults and restore nodes. Starts no node.
+    fn set_up(&self, rng: &Rng) -> Result<Running, HarnessError> {
+        let (runtime, hosts) = self.platform.set_up(&self.nodes, self.system.framing(), rng)?;
+
+        let (sender, events) = mpsc::channel();
+        let system = Arc::clone(&self.system);
+        let nodes = (&self.nodes[..], &self.spares[..]);
+        let cluster =
+            ClusterState::set_up(system, hosts, nodes, &self.directory, rng, self.records_messages, sender)?;
+        let cluster = Arc::new(cluster);
+        if self.measures_resources {
+            cluster.nodes.values().for_each(|node| node.count_syncs());
+        }
+
+        let injector = Arc::new(Injector::new(Arc::clone(&cluster), rng));
+        let (faults, requests) = unbounded_channel();
+
+        let lost_hosts = Arc::new(LostHosts::new(Arc::clone(&injector)));
+        let (lost_sender, lost_nodes) = unbounded_channel();
+        cluster.hosts.report_lost_hosts(lost_sender);
+
+        let tasks = [
+            runtime.spawn(faults::serve(Arc::clone(&injector), requests)),
+            runtime.spawn(faults::processes::restart_exited(Arc::clone(&injector))),
+            runtime.spawn(Arc::clone(&lost_hosts).reconnect(lost_nodes)),
+        ];
+        Ok(Running {
+            runtime,
+            cluster,
+            injector,
+            lost_hosts,
+            events,
+            faults,
+            tasks,
+            workers: BTreeMap::new(),
+            thread_delays: None,
+            triggers: Default::default(),
+        })
+    }
+
+    /// Mounts the disks, and starts nodes and clients. After an error, the cluster must be stopped.
+    fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
+        // A platform without lossy disks reports crash and disk faults as unavailable.
+        let has_lossy_disks = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
+        let (disk_model, thread_delays) = (self.disk_model, self.thread_delays);
+        let (first_read, clients) = (self.first_read.take(), self.clients);
+        let running = self.running("start the cluster")?;
+        let (cluster, injector) = (Arc::clone(&running.cluster), &running.injector);
+
+        let mounted = if has_lossy_disks { injector.mount_disks() } else { Ok(()) };
+        let mounted = mounted.and_then(|()| injector.lossy_disks.set_model(disk_model));
+        running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
+
+        // On a thread of the runtime, because this one may be in another network namespace than the nodes.
+        let started = running.runtime.spawn(async move {
+            mounted?;
+            cluster.start(first_read).await?;
+            worker::start_clients(&cluster, clients).await;
+            Ok(())
+        });
+        let started = running.runtime.block_on(started);
+        let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
+        // If a disk has failed, that is why the nodes did not start.
+        started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
+
+        let start_delays = |time| ThreadDelays::start(&running.cluster, rng.split("delays"), time);
+        running.thread_delays = thread_delays.map(start_delays).transpose()?;
+        Ok(())
+    }
+}
+
 impl<G: Platform> Cluster for LiveCluster<G> {
     fn nodes(&self) -> Vec<NodeId> {
         let members = |running: &Running| running.cluster.members.roster(|roster| roster.members());
