@@ -40,4 +40,4 @@ pub mod exit {
 pub mod target;
 
 #[cfg(feature = "cli")]
-mod test_args;
+mod with_targets;

@@ -1,6 +1,6 @@
 //! The types of arguments of earlier versions. The program parses into others, which can grow.
 
-pub use super::test_args::TestArgs;
+pub use super::with_targets::{DoctorArgs, TestArgs};
 pub use crate::cli::args::*;
 
 use crate::cli::args::TargetName;
@@ -88,32 +88,6 @@ pub struct CleanArgs {
     /// Options for nodes on other hosts (`--on ssh`).
     #[command(flatten)]
     pub ssh: SshArgs,
-}
-
-/// Arguments of `tribunal doctor`.
-#[derive(Debug, Clone, clap::Args)]
-#[command(
-    after_help = "Exit codes: 0 if every target selected by --on, --hosts, --containers, --compose or --docker-command can be \
-        used, or without these flags at least one target; 2 otherwise. A target can be used even if it does not support every fault."
-)]
-pub struct DoctorArgs {
-    /// Definition to try: starts a cluster and executes the operations of each workload
-    pub system: Option<String>,
-    /// Options for nodes on other hosts (`--on ssh`).
-    #[command(flatten)]
-    pub ssh: SshArgs,
-    /// Options for nodes in containers (`--on docker`).
-    #[command(flatten)]
-    pub engine: EngineArgs,
-    /// Examine only this target
-    #[arg(long, value_enum, value_name = "TARGET")]
-    pub on: Option<Target>,
-    /// Linux kernel for --on vm [default: TRIBUNAL_KERNEL, or the newest in /boot]
-    #[arg(long, value_name = "FILE")]
-    pub kernel: Option<PathBuf>,
-    /// Number of hosts to use as nodes; the others are spares [default: all]
-    #[arg(long)]
-    pub nodes: Option<u16>,
 }
 
 /// Where a cluster can run.

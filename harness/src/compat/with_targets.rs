@@ -1,11 +1,13 @@
-//! The arguments of `tribunal test` in earlier versions. Their help, parsers and defaults are those of today's options.
+//! The arguments of the commands that name a target, as earlier versions had them.
+//! Their help, parsers and defaults are those of today's options.
 
 use super::args::{DEFAULT_CONCURRENCY, DEFAULT_TIMEOUT, EngineArgs, SshArgs, Target, TxnLength};
 use crate::cli::args as current;
 use crate::cli::args::targets::{InfrastructureArgs, MachineArgs};
 use crate::spec::Branch;
+use clap::builder::Resettable;
 use clap::error::ErrorKind;
-use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches, ValueEnum};
+use clap::{Arg, ArgGroup, ArgMatches, Args, Command, Error, FromArgMatches, Id, ValueEnum};
 use std::path::PathBuf;
 use std::time::Duration;
 use workloads::KeyDistribution;
@@ -27,7 +29,7 @@ macro_rules! test_args {
         }
 
         /// The ids of the options that have a field of their own.
-        const IDS: &[&str] = &[$(stringify!($same),)* $(stringify!($other),)*];
+        const TEST_IDS: &[&str] = &[$(stringify!($same),)* $(stringify!($other),)*];
 
         impl FromArgMatches for TestArgs {
             fn from_arg_matches(matches: &ArgMatches) -> Result<TestArgs, Error> {
@@ -123,30 +125,97 @@ impl TestArgs {
 }
 
 impl Args for TestArgs {
+    fn group_id() -> Option<Id> {
+        Some(Id::from("TestArgs"))
+    }
+
     fn augment_args(command: Command) -> Command {
-        let today = current::TestArgs::augment_args(Command::new("test"));
-        SshArgs::augment_args(EngineArgs::augment_args(with_options_of(&today, command)))
+        let command =
+            with_options_of(current::TestArgs::augment_args, TEST_IDS, command.group(group("TestArgs")));
+        SshArgs::augment_args(EngineArgs::augment_args(command))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
-        let today = current::TestArgs::augment_args_for_update(Command::new("test"));
-        SshArgs::augment_args_for_update(EngineArgs::augment_args_for_update(with_options_of(
-            &today, command,
-        )))
+        let command = with_options_of(
+            current::TestArgs::augment_args_for_update,
+            TEST_IDS,
+            command.group(group("TestArgs")),
+        );
+        SshArgs::augment_args_for_update(EngineArgs::augment_args_for_update(command))
     }
 }
 
-/// Adds the options that have a field. Newer ones could collide with those of a program that flattens the struct.
-fn with_options_of(today: &Command, command: Command) -> Command {
-    let options = today.get_arguments().filter(|option| IDS.contains(&option.get_id().as_str())).cloned();
+/// Arguments of `tribunal doctor`.
+#[derive(Debug, Clone)]
+pub struct DoctorArgs {
+    pub system: Option<String>,
+    pub ssh: SshArgs,
+    pub engine: EngineArgs,
+    pub on: Option<Target>,
+    pub kernel: Option<PathBuf>,
+    pub nodes: Option<u16>,
+}
+
+const DOCTOR_IDS: &[&str] = &["system", "on", "kernel", "nodes"];
+
+impl FromArgMatches for DoctorArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<DoctorArgs, Error> {
+        Ok(DoctorArgs {
+            system: optional(matches, "system")?,
+            ssh: SshArgs::from_arg_matches(matches)?,
+            engine: EngineArgs::from_arg_matches(matches)?,
+            on: optional_target(matches, "on")?,
+            kernel: optional(matches, "kernel")?,
+            nodes: optional(matches, "nodes")?,
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        update(&mut self.system, matches, "system", optional)?;
+        update(&mut self.on, matches, "on", optional_target)?;
+        update(&mut self.kernel, matches, "kernel", optional)?;
+        update(&mut self.nodes, matches, "nodes", optional)?;
+        self.ssh.update_from_arg_matches(matches)?;
+        self.engine.update_from_arg_matches(matches)
+    }
+}
+
+impl Args for DoctorArgs {
+    fn group_id() -> Option<Id> {
+        Some(Id::from("DoctorArgs"))
+    }
+
+    fn augment_args(command: Command) -> Command {
+        let command = EngineArgs::augment_args(SshArgs::augment_args(command.group(group("DoctorArgs"))));
+        with_options_of(current::DoctorArgs::augment_args, DOCTOR_IDS, command)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        let command = EngineArgs::augment_args_for_update(SshArgs::augment_args_for_update(
+            command.group(group("DoctorArgs")),
+        ));
+        with_options_of(current::DoctorArgs::augment_args_for_update, DOCTOR_IDS, command)
+    }
+}
+
+/// Returns the group that clap derives for a struct with flattened fields.
+fn group(name: &'static str) -> ArgGroup {
+    ArgGroup::new(name).multiple(true)
+}
+
+/// Adds those options of today's command that have these ids. Newer ones could collide with the options of a program that flattens
+/// the struct.
+fn with_options_of(today: fn(Command) -> Command, ids: &[&str], command: Command) -> Command {
+    let today = today(Command::new("today"));
+    let options = today.get_arguments().filter(|option| ids.contains(&option.get_id().as_str())).cloned();
     let with_old_targets = |option: Arg| {
         if option.get_id() == "on" { option.value_parser(clap::value_parser!(Target)) } else { option }
     };
 
     command
         .args(options.map(with_old_targets))
-        .after_help(today.get_after_help().cloned().unwrap_or_default())
-        .after_long_help(today.get_after_long_help().cloned().unwrap_or_default())
+        .after_help(Resettable::from(today.get_after_help().cloned()))
+        .after_long_help(Resettable::from(today.get_after_long_help().cloned()))
 }
 
 fn optional<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Result<Option<T>, Error> {
@@ -163,9 +232,14 @@ fn many<T: Clone + Send + Sync + 'static>(matches: &ArgMatches, id: &str) -> Res
 }
 
 /// Reads the name as it was typed, because matches of `args::command` have today's type.
+fn optional_target(matches: &ArgMatches, id: &str) -> Result<Option<Target>, Error> {
+    let name = matches.get_raw(id).into_iter().flatten().next();
+    let target = name.map(|name| Target::from_str(&name.to_string_lossy(), false)).transpose();
+    target.map_err(|why| Error::raw(ErrorKind::InvalidValue, why))
+}
+
 fn target(matches: &ArgMatches, id: &str) -> Result<Target, Error> {
-    let name = matches.get_raw(id).into_iter().flatten().next().unwrap_or_default();
-    Target::from_str(&name.to_string_lossy(), false).map_err(|why| Error::raw(ErrorKind::InvalidValue, why))
+    Ok(optional_target(matches, id)?.unwrap_or(Target::Auto))
 }
 
 fn update<T>(
@@ -204,6 +278,17 @@ mod tests {
             test_of(args::Args::from_arg_matches(&args::command().get_matches_from(words())).unwrap()),
             old
         );
+    }
+
+    #[test]
+    fn the_target_of_doctor_is_read_from_old_and_from_new_matches() {
+        let words = ["tribunal", "doctor", "--on", "ssh", "--nodes", "3", "--sudo"];
+        let of_today = args::Args::from_arg_matches(&args::command().get_matches_from(words)).unwrap();
+
+        for parsed in [args::Args::parse_from(words), of_today] {
+            let args::Command::Doctor(doctor) = parsed.command else { panic!("{parsed:?}") };
+            assert_eq!((doctor.on, doctor.nodes, doctor.ssh.sudo), (Some(Target::Ssh), Some(3), true));
+        }
     }
 
     #[test]
