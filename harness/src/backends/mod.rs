@@ -84,17 +84,4 @@ impl Target {
             Target::Ssh(options) => Some(options),
         }
     }
-
-    pub(crate) fn is_sim(&self) -> bool {
-        matches!(self, Target::Sim(_))
-    }
-
-    pub(crate) fn is_vm(&self) -> bool {
-        matches!(self, Target::Vm(_))
-    }
-
-    /// Returns the containers of the user in which the nodes run, if any.
-    pub(crate) fn containers(&self) -> &[String] {
-        if let Target::Docker(engine) = self { &engine.containers } else { &[] }
-    }
 }

@@ -148,24 +148,12 @@ impl Assembly {
         };
 
         let rules = Rules::of_system(&system).unwrap_or_default();
-        let own = rules.workload(workload.name).map(|(_, own)| own.names());
         let mut checks = rules.checks_of(&spec, workload.name);
         checks.retain(|check| test.only_check.as_ref().is_none_or(|name| *name == check.name));
-        let options = programs::definition(&system).map(maelstrom_programs::options).transpose()?;
-        let names =
-            options.as_ref().map_or_else(|| Ok(system.application().roles.names()), |it| it.names(nodes));
-        let application = ApplicationFacts {
-            nodes: names.map_err(|why| HarnessError::new("name the nodes", why))?,
-            checks: checks
-                .iter()
-                .map(|check| check.name.clone())
-                .chain(options.map(|_| limits::NAME.to_owned()))
-                .collect(),
-            faults: Vec::new(),
-            operations: own
-                .or_else(|| (workload.name == NONE).then(Vec::new))
-                .filter(|_| test.workload.is_none()),
-        };
+        let own = rules.workload(workload.name).map(|(_, own)| own.names());
+        let operations =
+            own.or_else(|| (workload.name == NONE).then(Vec::new)).filter(|_| test.workload.is_none());
+        let application = ApplicationFacts { operations, ..application_facts(&system, nodes, &checks)? };
 
         test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
         Ok(Assembly {
@@ -384,6 +372,25 @@ impl Assembly {
             failure,
         })
     }
+}
+
+/// Returns the names of the nodes and of the checks of a system.
+fn application_facts(
+    system: &SystemSpec,
+    nodes: u16,
+    checks: &[Check],
+) -> Result<ApplicationFacts, HarnessError> {
+    // A program that speaks Maelstrom's protocol has both in its settings.
+    let options = programs::definition(system).map(maelstrom_programs::options).transpose()?;
+    let names = options.as_ref().map_or_else(|| Ok(system.application().roles.names()), |it| it.names(nodes));
+    let limits = options.map(|_| limits::NAME.to_owned());
+
+    Ok(ApplicationFacts {
+        nodes: names.map_err(|why| HarnessError::new("name the nodes", why))?,
+        checks: checks.iter().map(|check| check.name.clone()).chain(limits).collect(),
+        faults: Vec::new(),
+        operations: None,
+    })
 }
 
 /// Returns the seed of a test that has none.

@@ -6,7 +6,9 @@ mod disabled;
 mod hosts;
 mod options;
 
-pub use options::{HostOptions, REMOTE_DIR, SSH_PASSWORD_VARIABLE, Secret, ssh_password};
+#[cfg(feature = "ssh")]
+pub use options::ssh_password;
+pub use options::{HostOptions, REMOTE_DIR, SSH_PASSWORD_VARIABLE, Secret};
 
 use super::interface::{Cleaned, SecretOption, Support, Words};
 use super::nodes::program;
