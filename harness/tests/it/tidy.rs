@@ -31,10 +31,14 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (CRYPTO, &[]),
     (TIERS, &[]),
     (HARNESS, &[]),
+    (OFFERED, &[]),
 ];
 
 /// The harness connects all crates, so it may depend on each.
 const HARNESS: &str = "tribunal";
+
+/// The test of the offered API uses all crates.
+const OFFERED: &str = "tribunal-offered";
 
 /// The tiers of the tests, which the tests of every crate may use.
 const TIERS: &str = "tribunal-tiers";
@@ -303,7 +307,7 @@ fn dependencies_of(package: &Package) -> Vec<(String, String)> {
 fn forbidden(from: &str, to: &str) -> Option<String> {
     match DEPENDENCIES.iter().find(|(name, _)| *name == from) {
         None => Some(format!("{from} is missing in docs/internals/architecture.md and in this test")),
-        Some((HARNESS, _)) => None,
+        Some((HARNESS | OFFERED, _)) => None,
         Some((_, known)) if known.contains(&to) => None,
         Some(_) => Some(format!("{from} may not depend on {to}: see docs/internals/architecture.md")),
     }
