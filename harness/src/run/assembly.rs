@@ -148,9 +148,9 @@ impl Assembly {
         };
 
         let rules = Rules::of_system(&system).unwrap_or_default();
+        let own = rules.workload(workload.name).map(|(_, own)| own.names());
         let mut checks = rules.checks_of(&spec, workload.name);
         checks.retain(|check| test.only_check.as_ref().is_none_or(|name| *name == check.name));
-        let own = rules.workload(workload.name).map(|(_, own)| own.names());
         let operations =
             own.or_else(|| (workload.name == NONE).then(Vec::new)).filter(|_| test.workload.is_none());
         let application = ApplicationFacts { operations, ..application_facts(&system, nodes, &checks)? };
