@@ -18,6 +18,7 @@ mod disks;
 mod drivers;
 mod edges;
 mod false_alarms;
+mod fault_pages;
 mod fault_plan;
 mod faults;
 mod findings;

@@ -1,5 +1,6 @@
 //! A run as an explicit list of operations and faults, from which parts can be left out.
 
+use crate::report::count::counted;
 use crate::spec::operations::Operations;
 use history::internal::{Fault, OpenFault};
 use history::{NodeId, Time};
@@ -27,11 +28,18 @@ pub struct Candidate {
 
 impl Display for Candidate {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let ((operations, faults), Candidate { nodes, clients, time, .. }) = (self.size(), self);
+        let (operations, faults) = self.size();
+        let counts = [
+            (operations, "operation"),
+            (faults, "fault"),
+            (self.nodes.into(), "node"),
+            (self.clients as usize, "client"),
+        ];
         write!(
             f,
-            "{operations} operations, {faults} faults, {nodes} nodes, {clients} clients, {:.2} s",
-            time.as_secs_f64()
+            "{}, {:.2} s",
+            counts.map(|(count, noun)| counted(count, noun)).join(", "),
+            self.time.as_secs_f64()
         )
     }
 }
