@@ -88,10 +88,10 @@ register = "linearizable"
 faults = ["kill", "crash"]
 "#;
 
-/// Stops and restarts n1 by this fault, and returns the notes of the nodes when the connection of n2 to it has ended.
+/// Injects this fault into n1 and repairs it, and returns the notes of the nodes when the connection of n2 to it has ended.
 fn notes_after(intent: &str, kind: &str) -> Vec<String> {
     let home = TempDir::new().expect("there is a temporary directory");
-    let plan = format!(r#"[["2s", {intent}], ["3s", {{"repair": "{kind}"}}]]"#);
+    let plan = format!(r#"[["2s", {intent}], ["3s", "repair:{kind}"]]"#);
     let program = include_str!("netns/machine.py");
     for (name, text) in
         [("machines.toml", MACHINES), ("machine.py", program), ("plan.json", &plan), ("notes", "")]
@@ -122,6 +122,56 @@ fn nodes_resolve_their_names_and_a_power_cut_leaves_connections_half_open() {
 #[ignore = "real: needs root and python3"]
 fn a_kill_closes_connections() {
     assert_eq!(notes_after(r#"{"kill": {"these": [1]}}"#, "kill")[2], "closed");
+}
+
+#[test]
+#[ignore = "real: needs root and python3"]
+fn the_peer_of_a_reset_connection_gets_econnreset() {
+    assert_eq!(notes_after(r#""connection:reset:n1""#, "connection")[2], "reset");
+}
+
+#[test]
+#[ignore = "real: needs root and network namespaces"]
+fn raft_survives_resets_of_the_connections_of_nodes_and_of_clients() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let plan = store.path().join("plan.json");
+    let steps =
+        r#"[[1, "connection:reset:all"], [2, "connection:reset-clients:all"], [3, "repair:connection"]]"#;
+    fs::write(&plan, steps).expect("the store is ours");
+
+    let plan = format!("--plan={}", plan.display());
+    let ended =
+        run(&["test", "raft", "--on", "netns", "--nodes", "3", "--time-limit", "4s", &plan], store.path());
+    assert!(ended.transcript().contains("VALID under connection"), "{}", ended.transcript());
+
+    let verdict = crate::test_program::json_file(&store.path().join("latest/verdict.json"));
+    let results: Vec<&serde_json::Value> =
+        verdict["faults"].as_array().unwrap().iter().map(|it| &it["result"]).collect();
+    assert_eq!((&verdict["verdict"], results), (&"valid".into(), vec![&"installed".into(); 2]));
+}
+
+#[test]
+fn resets_are_refused_where_nodes_have_no_network_of_their_own() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    for (target, why) in [("local", "use --on netns or docker"), ("sim", "does not support it")] {
+        let ended = run(&["test", "raft", "--on", target, "--nemesis", "connection:reset"], store.path());
+        let output = ended.transcript();
+        assert!(output.contains("cannot inject connection") && output.contains(why), "{output}");
+    }
+
+    let args = [
+        "test",
+        "raft",
+        "--on",
+        "sim",
+        "--time-limit",
+        "3s",
+        "--nemesis",
+        "kill,connection",
+        "--allow-missing",
+    ];
+    let output = run(&args, store.path()).transcript();
+    assert!(output.contains("VALID under kill; left out: connection"), "{output}");
 }
 
 #[test]

@@ -9,7 +9,7 @@ pub(crate) mod processes;
 pub(crate) mod resources;
 
 use crate::Selector;
-use crate::description::{Effect, FaultType};
+use crate::description::{Effect, FaultType, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
 use history::internal::Kind;
@@ -26,6 +26,17 @@ pub static FAULT_TYPES: &[FaultType] = &[
     resources::PRESSURE,
     damage::DAMAGE,
     members::MEMBERS,
+    FaultType {
+        variants: &[
+            Variant::new("reset", "connections with other nodes are reset"),
+            Variant::new("reset-clients", "connections with clients are reset"),
+        ],
+        ..FaultType::new(
+            "connection",
+            Effect::Network,
+            "open TCP connections are reset, as by a firewall that forgets them; not in `all`",
+        )
+    },
 ];
 
 /// The description that all faults of the user share.

@@ -6,6 +6,7 @@
 mod client_links;
 mod clock_readings;
 mod clocks;
+mod connections;
 mod data_corruption;
 pub(crate) mod disks;
 mod injector;
@@ -46,7 +47,7 @@ pub struct Mechanism {
 }
 
 /// The mechanism for each such kind.
-pub const MECHANISMS: &[Mechanism] = &[];
+pub const MECHANISMS: &[Mechanism] = &[connections::RESETS];
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.
