@@ -28,19 +28,9 @@ pub struct Candidate {
 
 impl Display for Candidate {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let (operations, faults) = self.size();
-        let counts = [
-            (operations, "operation"),
-            (faults, "fault"),
-            (self.nodes.into(), "node"),
-            (self.clients as usize, "client"),
-        ];
-        write!(
-            f,
-            "{}, {:.2} s",
-            counts.map(|(count, noun)| counted(count, noun)).join(", "),
-            self.time.as_secs_f64()
-        )
+        let (nodes, clients) =
+            (counted(self.nodes, "node", "nodes"), counted(self.clients, "client", "clients"));
+        write!(f, "{}, {nodes}, {clients}, {:.2} s", super::size_text(self.size()), self.time.as_secs_f64())
     }
 }
 
