@@ -15,6 +15,7 @@ pub struct PlanStyle {
     /// Whether faults of all kinds begin and end together, round after round. It takes the place of `together` and `streaks`.
     pub rounds: bool,
     /// Whether faults come one at a time, and the system is free of them for about two thirds of the time.
+    #[doc(hidden)]
     pub sparse: bool,
     /// The faults that are injected once, shortly before the end of the main phase, after all others are repaired.
     pub last: Vec<FaultSpec>,

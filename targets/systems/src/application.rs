@@ -42,6 +42,7 @@ pub struct Application {
     #[doc(hidden)]
     pub compose_overrides: Vec<PathBuf>,
     /// What the disks keep in a power cut, unless the test selects another model.
+    #[doc(hidden)]
     pub disk_model: DiskModel,
     /// The roles to which clients connect.
     client_roles: Vec<String>,
