@@ -45,6 +45,7 @@ mod primary_backup;
 mod protocols;
 mod races;
 mod readings;
+mod released_files;
 mod remote_engines;
 mod runs;
 mod secrets;

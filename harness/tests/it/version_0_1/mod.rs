@@ -79,3 +79,13 @@ fn stored_plans_can_be_followed() {
         assert_eq!(json(&copy), json(&plan), "{name}: the plan is stored as it was read");
     }
 }
+
+/// The file is the example in the manual of that version.
+#[test]
+fn a_hosts_file_is_read() {
+    let hosts = live::ssh::HostLine::read(&stored("hosts")).unwrap();
+    let [_, _, host] = &hosts[..] else { panic!("{hosts:?}") };
+    assert_eq!((host.name.as_str(), host.control.as_str()), ("m3", "db3.example"));
+    assert_eq!(host.data, Some([10, 56, 0, 3].into()));
+    assert_eq!((host.user.as_deref(), host.port), (Some("admin"), Some(2222)));
+}

@@ -1,0 +1,111 @@
+//! The files of the releases 5cec74d6 and 4db06a49 are still read with their meaning. The samples are in `harness/tests/released`,
+//! and never change.
+//!
+//! The definitions are files of these commits. The other samples are the examples of their manuals and tests; in `plan.json` of
+//! 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times.
+
+use crate::test_program::run;
+use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
+use nemesis::{NemesisSpec, Plan};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use systems::Definition;
+use tempfile::TempDir;
+use tribunal::observations::Observations;
+use tribunal::spec::Operations;
+
+fn sample(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+}
+
+fn text(name: &str) -> String {
+    fs::read_to_string(sample(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+}
+
+fn definition(name: &str) -> Definition {
+    Definition::read(&sample(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+}
+
+#[test]
+fn definitions_are_read() {
+    for name in ["etcd", "kv", "redis"] {
+        assert_eq!(definition(&format!("5cec74d6/{name}.toml")).name, name);
+    }
+
+    let shop = definition("4db06a49/shop.toml").application();
+    assert_eq!(shop.roles.select("app").map(|nodes| nodes.len()), Some(2));
+    assert!(shop.operations["buy"].contains("seat"));
+
+    let etcd = definition("4db06a49/etcd-admin.toml").application();
+    assert_eq!(Vec::from_iter(etcd.own.faults().into_keys()), ["compact", "defrag", "restore", "roll"]);
+    assert_eq!(etcd.own.triggers(), ["compacting"]);
+}
+
+#[test]
+fn operations_and_observations_are_read() {
+    let operations = Operations::read(&sample("5cec74d6/operations.json"), 8, 3).unwrap();
+    assert_eq!(operations.main.len(), 1);
+
+    let observations = Observations::read(&sample("5cec74d6"));
+    assert_eq!(observations.leaders[2].1, [NodeId(3)]);
+    assert_eq!(observations.messages.len(), 2);
+}
+
+#[test]
+fn a_suite_is_run() {
+    let store = TempDir::new().unwrap();
+    let suite = store.path().join("suite.toml");
+    fs::write(&suite, text("5cec74d6/suite.toml").replace("1-500", "3-3").replace("60s", "2s")).unwrap();
+
+    let ended = run(&["sweep", "--suite", suite.to_str().unwrap()], &store.path().join("results"));
+    assert!(ended.out.contains("4 runs: ") && ended.out.contains(" 0 errors"), "{}", ended.transcript());
+}
+
+#[test]
+fn events_keep_their_own_operations_and_faults() {
+    let read = |line: &str| serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+    let entries: Vec<TimedEvent> = text("4db06a49/events.jsonl").lines().map(read).collect();
+
+    let (mut operations, mut faults) = (Vec::new(), Vec::new());
+    for entry in &entries {
+        match &entry.event {
+            Event::Invoke { call, .. } => operations.extend(call.own_text().map(|(name, _)| name)),
+            Event::Inject(fault) => faults.extend(fault.as_own().map(|own| (own.name, own.repair))),
+            _ => {}
+        }
+    }
+    assert_eq!(operations, ["buy"]);
+    assert_eq!(faults, [("compact", false), ("compact", true)]);
+}
+
+#[test]
+fn plans_keep_their_own_faults_triggers_and_flaps() {
+    assert_eq!(Plan::read(&text("5cec74d6/plan.json"), 5).unwrap().0.len(), 28);
+
+    let plan = Plan::read(&text("4db06a49/plan.json"), 3).unwrap();
+    let [upgrade, repair, crash, flap, _] = &plan.0[..] else { panic!("{plan:?}") };
+    assert_eq!((upgrade.intent.own_name(), upgrade.intent.is_repair()), (Some("upgrade"), false));
+    assert_eq!((repair.intent.own_name(), repair.intent.is_repair()), (Some("upgrade"), true));
+    assert_eq!(crash.when, Some(AwaitedEvent::Received("snapshotting".parse().unwrap())));
+    assert_eq!(flap.intent.kind(), FaultKind::Partition);
+    assert!(!flap.intent.span().is_zero(), "a flap is a series of cuts");
+}
+
+#[test]
+fn a_nemesis_file_keeps_its_flap() {
+    let spec = NemesisSpec::read(&text("4db06a49/nemesis.toml"), Duration::from_secs(1)).unwrap();
+    assert!(matches!(&spec.fault_specs[..], [only] if only.flaps()), "{spec:?}");
+}
+
+#[test]
+fn a_mapping_is_applied() {
+    let store = TempDir::new().unwrap();
+    let (calls, mapping) = (sample("4db06a49/calls.csv"), sample("4db06a49/mapping.toml"));
+    let rest = "function=what,start=t0,end=t1,function.LEGE=write";
+
+    let args = ["check", calls.to_str().unwrap(), "--map", rest, "--map-file", mapping.to_str().unwrap()];
+    let checked = run(&args, store.path());
+    assert_eq!(checked.code, Some(1), "{}", checked.transcript());
+    assert!(checked.out.contains("bob"), "{}", checked.transcript());
+}
