@@ -46,6 +46,11 @@ impl Request {
         self.intent.of == Some(Selector::Primaries) || self.when == Some(Trigger::NewLeader)
     }
 
+    /// Returns whether it has a weight or a duration of its own, which only faults that are drawn one by one can follow.
+    pub fn has_own_timing(&self) -> bool {
+        self.weight != 1 || self.lasting.is_some()
+    }
+
     /// Returns the kinds of messages that this fault waits for or affects.
     pub fn messages(&self) -> impl Iterator<Item = MessageKind> + use<> {
         let awaited = if let Some(Trigger::Message(kind)) = self.when { Some(kind) } else { None };

@@ -126,7 +126,7 @@ impl Reader<'_> {
 
         let choices = self.registry.parse(text).map_err(|error| error.to_string())?;
         for request in &choices {
-            if request.weight != 1 || request.lasting.is_some() {
+            if request.has_own_timing() {
                 return Err(format!(
                     "{text}: in a plan, a fault comes once and lasts until its repair; remove weight and lasting"
                 ));

@@ -98,7 +98,16 @@ impl Registry {
                 "{fault} waits for an event, so it cannot come {AT_END} too; remove one of the two"
             )));
         }
-        Ok(FaultList { faults: self.selection(&others)?, last, order })
+
+        let faults = self.selection(&others)?;
+        let in_rounds = faults.or_all(&[]).iter().filter(|_| order.rounds);
+        if let Some(timed) = in_rounds.chain(last.or_all(&[])).find(|request| request.has_own_timing()) {
+            let fault = self.print(timed);
+            return Err(invalid(format!(
+                "{fault}: weight and lasting have no effect with rounds or {AT_END}; remove them"
+            )));
+        }
+        Ok(FaultList { faults, last, order })
     }
 
     /// Writes the faults and the order of a schedule as [`Registry::parse_list`] reads them.

@@ -114,6 +114,8 @@ fn mistakes_are_refused_with_a_remedy() {
         ("clock:drift=-2", "rate must be"),
         ("partition:db/db1", "on both sides"),
         ("partition:drop=db", "names no links"),
+        ("kill:weight=2,rounds", "have no effect with rounds"),
+        ("kill:lasting=1s@end", "have no effect with rounds or @end"),
         ("paced", "paced only orders faults"),
         ("kill,rounds,sparse", "faults come one at a time"),
         ("kill@started@end", "cannot come @end too"),

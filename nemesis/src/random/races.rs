@@ -53,7 +53,9 @@ impl Schedule {
         let is_storm = self.interval < STORM && self.has_any(&PARTITION);
 
         let Order { together, streaks, sparse, .. } = self.order;
-        let may_have_rounds = self.has_any(&PARTITION) && !together && !streaks && !sparse && !has_damage;
+        let has_given_order =
+            together || streaks || sparse || self.faults.iter().any(Request::has_own_timing);
+        let may_have_rounds = self.has_any(&PARTITION) && !has_given_order && !has_damage;
         let has_rounds = self.order.rounds || rng.coin(if is_storm { 0.8 } else { 0.25 }) && may_have_rounds;
 
         let mut races = Races { requested: self, faults: swarm.faults, is_real, is_storm, has_rounds, rng };

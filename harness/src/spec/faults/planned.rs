@@ -119,7 +119,7 @@ impl FaultPlanner<'_> {
         choices.iter().try_for_each(|request| self.check_request(request))?;
         check_leader(self.system, &choices).map_err(|error| error.why)?;
 
-        let is_plain = |it: &&Request| it.when.is_none() && it.weight == 1 && it.lasting.is_none();
+        let is_plain = |it: &&Request| it.when.is_none() && !it.has_own_timing();
         let request = rng.pick(&choices).filter(is_plain);
         let request = request.ok_or_else(|| {
             format!("{text}: name a fault without `@`, weight and lasting, such as kill:one")
