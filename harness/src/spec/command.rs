@@ -69,9 +69,18 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--disk-model", *disk_model);
     words.if_some("--bug", bug.as_deref());
     words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
+
+    // A stored test counts only if it still gives its stored words, so each option must keep its place.
+    let is_simulated = on.properties().is_simulated;
+    if is_simulated {
+        on.backend().add_words(&mut words);
+    }
     words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
     words.0.extend(fail_fast.map(|yes| format!("--fail-fast={yes}")));
-    on.backend().add_words(&mut words);
+    if !is_simulated {
+        on.backend().add_words(&mut words);
+    }
+
     words.branches(branch);
     words.flag("--delay-threads", *delay_threads);
     words.unless("--store", store.display().to_string(), "store".to_owned());
@@ -179,6 +188,18 @@ mod tests {
                 word.strip_prefix("--").map(|word| word.split('=').next()) == Some(Some(option))
             };
             assert!(repeated.iter().any(there), "--{option} is missing in LINES or in the repeated command");
+        }
+    }
+
+    #[test]
+    fn the_options_of_targets_keep_the_places_that_they_have_in_stored_runs() {
+        for line in [
+            "test raft --on sim --retry --snapshot-every 50 --black-box --no-heal --fail-fast=true",
+            "test raft --on vm --no-heal --fail-fast=true --kernel linux --delay-threads",
+        ] {
+            let stored: Vec<&str> = line.split(' ').collect();
+            let spec = TestSpec { store: crate::spec::STORE.into(), ..parsed(&stored) };
+            assert_eq!(super::words(&spec), stored);
         }
     }
 
