@@ -132,7 +132,8 @@ fn links_flap_in_one_direction_and_the_plan_repeats_it() {
     let (listed, plan, file) =
         (digest(&["--nemesis", "partition:flap=100ms"]), store.path().join("p"), store.path().join("n"));
     fs::copy(store.path().join("latest/plan.json"), &plan).unwrap();
-    assert_eq!(json_file(&plan)[0][1]["flap"]["every_ms"], 100);
+    let first = json_file(&plan)[0][1].clone();
+    assert!(first.as_str().is_some_and(|fault| fault.starts_with("partition:flap=100ms")), "{first}");
     assert_eq!(digest(&["--plan", plan.to_str().unwrap()]), listed);
     fs::write(&file, "[[fault]]\nkind = 'partition'\nhow = 'flap'\nevery_ms = 100").unwrap();
     assert_eq!(digest(&["--nemesis-file", file.to_str().unwrap()]), listed);

@@ -76,7 +76,10 @@ fn stored_plans_can_be_followed() {
         assert!(matches!(followed.code, Some(0 | 2)), "{name}: {}", followed.transcript());
         let run_directory = fs::read_link(directory.path().join("latest")).unwrap();
         let copy = directory.path().join(run_directory).join("plan.json");
-        assert_eq!(json(&copy), json(&plan), "{name}: the plan is stored as it was read");
+
+        // The copy is in today's notation.
+        let steps = |file: &Path| nemesis::Plan::read(&fs::read_to_string(file).unwrap(), 3).unwrap();
+        assert_eq!(steps(&copy), steps(&plan), "{name}: the stored plan has the steps that were read");
     }
 }
 
