@@ -61,6 +61,15 @@ impl Target {
         self.backend().properties()
     }
 
+    /// Returns the options of the container engine, if the target can use one.
+    pub(crate) fn engine(&self) -> Option<&EngineOptions> {
+        match self {
+            Target::Docker(engine) => Some(engine),
+            Target::Vm(options) => Some(&options.engine),
+            _ => None,
+        }
+    }
+
     /// Returns what runs nodes there. The options of a target are its backend.
     pub(crate) fn backend(&self) -> &dyn Backend {
         match self {

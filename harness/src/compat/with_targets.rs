@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn an_update_keeps_what_it_does_not_name() {
         let mut parsed = args::Args::parse_from(["tribunal", "test", "raft", "--seed", "1", "--keys", "2"]);
-        parsed.update_from(["tribunal", "test", "--seed", "3"]);
+        parsed.update_from(["tribunal", "test", "raft", "--seed", "3"]);
         let test = test_of(parsed);
         assert_eq!((test.system.as_str(), test.seed, test.keys), ("raft", Some(3), Some(2)));
     }

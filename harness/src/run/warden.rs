@@ -82,7 +82,7 @@ pub fn watching<T>(probe: impl FnOnce() -> T) -> T {
 
 /// Returns the command of the container engine, if the nodes run in containers.
 fn engine(on: &Target) -> Option<&str> {
-    on.backend().engine().filter(|_| !on.properties().is_enclosed).map(|engine| engine.command.as_str())
+    on.engine().filter(|_| !on.properties().is_enclosed).map(|engine| engine.command.as_str())
 }
 
 /// Returns the secrets that this process, a warden, must mask if its controller is killed.

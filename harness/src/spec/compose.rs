@@ -30,7 +30,7 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
     if !is_file(system) {
         return systems::internal::find(system);
     }
-    let engine = on.backend().engine().cloned().unwrap_or_default();
+    let engine = on.engine().cloned().unwrap_or_default();
     let outline = Outline::of(Path::new(system), &engine.command)?;
     let home = outline.files[0].parent().map(Path::to_owned);
     let definition = Description::parse(&outline.text(home.as_deref()), home);

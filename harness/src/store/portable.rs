@@ -249,7 +249,7 @@ mod tests {
             on("etcd --on vm --image etcd:3 --kernel linux --docker-command podman --static-binary t");
         assert_eq!(make_portable(&mut target), ["--docker-command", "--static-binary", "--kernel"]);
 
-        let engine = target.backend().engine().unwrap();
+        let engine = target.engine().unwrap();
         assert_eq!((engine.command.as_str(), engine.image.as_deref()), ("docker", Some("etcd:3")));
     }
 

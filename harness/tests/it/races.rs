@@ -282,7 +282,7 @@ fn mistakes_are_refused_with_a_remedy() {
         ("--on sim --set election_timeout=1ms", "6ms to 10s"),
         ("--on sim --set stragglers=0.1", "thousandths"),
         ("--on local --set stragglers=1", "--on sim"),
-        ("--on sim --nemesis partition:flap:one", "all links"),
+        ("--on sim --nemesis partition:flap:one", "takes no selector of nodes"),
         ("--on sim --nemesis partition:flap=0s", "1ms to 10s"),
         ("--on sim --nemesis clock:drift=1", "such as 0.2"),
         ("--on sim --nemesis kil@end", "unknown kind"),

@@ -71,10 +71,6 @@ impl Backend for EngineOptions {
         Ok(if self.containers.is_empty() { SPARES } else { 0 })
     }
 
-    fn engine(&self) -> Option<&EngineOptions> {
-        Some(self)
-    }
-
     fn add_words(&self, words: &mut Words) {
         let EngineOptions { command, program, image, containers, compose } = self;
         words.unless("--docker-command", command.as_str(), "docker");

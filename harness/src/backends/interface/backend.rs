@@ -1,7 +1,6 @@
 //! The trait that each target implements.
 
 use super::{Enclosure, Form, Properties, Request, SecretOption, Words};
-use crate::backends::docker::EngineOptions;
 use cluster::internal::{FaultSupport, NamedFaults};
 use cluster::{Abilities, Cluster, HarnessError};
 use history::internal::Kind;
@@ -70,11 +69,6 @@ pub trait Backend {
     /// If there is not even room for the cluster.
     fn spares(&self, _nodes: u16) -> Result<u16, HarnessError> {
         Ok(SPARES)
-    }
-
-    /// Returns the options of the container engine, if it can use one.
-    fn engine(&self) -> Option<&EngineOptions> {
-        None
     }
 
     // Its options in recorded runs.

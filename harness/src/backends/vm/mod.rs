@@ -51,10 +51,6 @@ impl Backend for VmOptions {
         Ok(Deployed::Enclosure(Box::new(machine)))
     }
 
-    fn engine(&self) -> Option<&EngineOptions> {
-        Some(&self.engine)
-    }
-
     fn add_words(&self, words: &mut Words) {
         if self.engine.image.is_some() {
             self.engine.add_words(words);

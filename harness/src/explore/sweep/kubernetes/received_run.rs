@@ -57,6 +57,6 @@ fn starts_the_same(test: &TestFile, definition: &str, requested: &TestSpec) -> b
         && recorded.command == passwords::hide(&drawn.command)
         && are_among(&recorded.set, &drawn.set)
         && are_among(&recorded.client_option, &drawn.client_option)
-        && recorded.on.backend().engine() == drawn.on.backend().engine()
+        && recorded.on.engine() == drawn.on.engine()
         && (recorded.on.name() == drawn.on.name() || is_chosen_by_pod)
 }
