@@ -70,16 +70,10 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--bug", bug.as_deref());
     words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
 
-    // A stored test counts only if it still gives its stored words, so each option must keep its place.
-    let is_simulated = on.properties().is_simulated;
-    if is_simulated {
-        on.backend().add_words(&mut words);
-    }
-    words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
-    words.0.extend(fail_fast.map(|yes| format!("--fail-fast={yes}")));
-    if !is_simulated {
-        on.backend().add_words(&mut words);
-    }
+    words.with_target(on, |words| {
+        words.flags([("--no-heal", *no_heal), ("--keep-data", *keep_data)]);
+        words.0.extend(fail_fast.map(|yes| format!("--fail-fast={yes}")));
+    });
 
     words.branches(branch);
     words.flag("--delay-threads", *delay_threads);
@@ -103,6 +97,19 @@ pub fn quote_for_shell(words: &[String]) -> String {
 
 // The kinds of values that only the options of a test have.
 impl Words {
+    /// Adds the options of the target and some others: those of the simulator before the others, and the rest after them.
+    ///
+    /// A stored test counts only if it still gives its stored words, so each option must keep its place.
+    fn with_target(&mut self, on: &Target, add_others: impl FnOnce(&mut Words)) {
+        if on.properties().is_simulated {
+            on.backend().add_words(self);
+            add_others(self);
+        } else {
+            add_others(self);
+            on.backend().add_words(self);
+        }
+    }
+
     fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
         flags.into_iter().for_each(|(name, is_set)| self.flag(name, is_set));
     }

@@ -72,5 +72,6 @@ pub fn recorded_steps(history: &History) -> Vec<Step> {
     faults
 }
 
-#[cfg(all(test, feature = "cli"))]
+#[cfg(test)]
+#[cfg(feature = "cli")]
 mod tests;
