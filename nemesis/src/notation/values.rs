@@ -30,7 +30,7 @@ pub fn parse(parameter: &Parameter, text: &str) -> Result<Setting, String> {
 
     let (low, high) = low_and_high(text, |text| parse_number(unit, text))?;
     if low < allowed.low || high > allowed.high {
-        let [least, most] = [allowed.low, allowed.high].map(|number| print_number(unit, number));
+        let [least, most] = [allowed.low, allowed.high].map(|number| print_limit(unit, number));
         return Err(format!("{name} must be {least} to {most}, not {text}"));
     }
     Ok(Setting::Numbers(NumberRange { low, high }))
@@ -129,5 +129,13 @@ fn print_number(unit: Unit, number: i64) -> String {
         Unit::Kibibytes => format!("{number}KiB"),
         Unit::Flag => (number != 0).to_string(),
         _ => number.to_string(),
+    }
+}
+
+/// Writes a limit for a message, in which `10s` is easier to read than `10000ms`.
+fn print_limit(unit: Unit, number: i64) -> String {
+    match unit {
+        Unit::Milliseconds if number % 1000 == 0 => format!("{}s", number / 1000),
+        _ => print_number(unit, number),
     }
 }
