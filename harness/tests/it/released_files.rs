@@ -1,8 +1,9 @@
 //! The files of the releases 5cec74d6 and 4db06a49 are still read with their meaning. The samples are in `harness/tests/released`,
 //! and never change.
 //!
-//! The definitions are files of these commits. The other samples are the examples of their manuals and tests; in `plan.json` of
-//! 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times.
+//! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml` and the directories. The
+//! other definitions are files of these commits. The remaining samples are the examples of their manuals and tests; in `plan.json`
+//! of 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times.
 
 use crate::test_program::run;
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
@@ -21,6 +22,16 @@ fn sample(name: &str) -> PathBuf {
 
 fn text(name: &str) -> String {
     fs::read_to_string(sample(name)).unwrap_or_else(|error| panic!("{name}: {error}"))
+}
+
+/// Copies a directory of samples, because commands write into it. Returns the path of the copy.
+fn copied(name: &str, store: &TempDir) -> String {
+    let copy = store.path().join(name);
+    fs::create_dir_all(&copy).expect("the store can be written");
+    for file in fs::read_dir(sample(name)).expect("the sample exists").flatten() {
+        fs::copy(file.path(), copy.join(file.file_name())).expect("the file can be copied");
+    }
+    copy.display().to_string()
 }
 
 fn definition(name: &str) -> Definition {
@@ -108,4 +119,70 @@ fn a_mapping_is_applied() {
     let checked = run(&args, store.path());
     assert_eq!(checked.code, Some(1), "{}", checked.transcript());
     assert!(checked.out.contains("bob"), "{}", checked.transcript());
+}
+
+#[test]
+fn a_run_with_own_operations_checks_and_faults_is_checked_again() {
+    let store = TempDir::new().unwrap();
+    let checked = run(&["check", &copied("4db06a49/votes", &store)], store.path());
+
+    assert_eq!(checked.code, Some(2), "{}", checked.transcript());
+    for part in [
+        "50 events, digest b1d99e61de30eaff14b7e53d72423700",
+        "mark 3 installed, 1 skipped",
+        "successes: 15 vote",
+        "could not look: it printed \"ballot=1\"",
+    ] {
+        assert!(checked.out.contains(part), "{part}: {}", checked.transcript());
+    }
+}
+
+#[test]
+fn a_portable_run_shows_its_bug_again() {
+    let store = TempDir::new().unwrap();
+    let replayed = run(&["replay", sample("4db06a49/bug.tribunal").to_str().unwrap()], store.path());
+
+    let is_same = replayed.out.contains("the history is the same");
+    assert!(is_same && replayed.out.contains("stale read"), "{}", replayed.transcript());
+}
+
+#[test]
+fn the_shards_of_a_sweep_are_merged() {
+    let store = TempDir::new().unwrap();
+    let [first, second] = ["4db06a49/sweep-1", "4db06a49/sweep-2"].map(|name| copied(name, &store));
+
+    let merged = run(&["merge", &first, &second], store.path());
+    assert_eq!(merged.code, Some(0), "{}", merged.transcript());
+    assert!(
+        merged.out.contains("4 runs: 4 valid") && merged.out.contains("follower 31, leader 12"),
+        "{}",
+        merged.out
+    );
+}
+
+#[test]
+fn a_comparison_serves_as_a_baseline() {
+    let store = TempDir::new().unwrap();
+    let baseline = store.path().join("before.json");
+    // No version of Raft needs only one message for an operation.
+    fs::write(&baseline, text("4db06a49/compare.json").replace("12.0", "1.0")).unwrap();
+
+    let mut args = vec!["compare", "raft", "--runs", "1", "--baseline", baseline.to_str().unwrap(), "--"];
+    args.extend("--seed 1 --time-limit 1s --rate 10 --nodes 3 --nemesis none".split(' '));
+    let compared = run(&args, store.path());
+    assert!(
+        compared.code == Some(1) && compared.out.contains("instead of 1.00"),
+        "{}",
+        compared.transcript()
+    );
+}
+
+#[test]
+fn the_messages_of_maelstrom_nodes_are_read() {
+    let journal = text("4db06a49/messages.jsonl");
+    let records: Vec<maelstrom::Record<'_>> =
+        journal.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+
+    assert_eq!((records[2].src, records[2].dest), ("c1", "n0"));
+    assert!(records[2].body.get().contains("Please echo 1"));
 }
