@@ -16,6 +16,7 @@ use crate::report::anomaly_plots;
 use crate::report::page::ReportPage;
 use crate::report::{results, text};
 use crate::store::history_file::HistoryFile;
+use crate::store::portable::Portable;
 use crate::store::run_directory::{RunDirectory, TestFile};
 use checkers::catalog::{self, ExtraInput, RequiredInput};
 use checkers::{Budget, Verdict};
@@ -95,6 +96,8 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
     if args.model.as_deref().is_some_and(|model| needs(model) == RequiredInput::Logs) {
         return check_logs(args, path);
     }
+    refuse_portable(path).map_err(usage)?;
+
     let source = HistoryFile::find(path).map_err(usage)?;
     // `--format` means a plain history, even if there is a test.json beside it.
     let test = if args.format.is_none() { source.read_test_file().map_err(usage)? } else { None };
@@ -115,6 +118,17 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
         }
         _ => check_history(args, &source),
     }
+}
+
+/// Refuses the portable file of a run, which the readers of histories would take for records with unknown fields.
+fn refuse_portable(path: &Path) -> Result<(), HarnessError> {
+    // Only this extension is opened here, because a history can be large, or a pipe.
+    let may_be_portable = path.extension().is_some_and(|it| it == "tribunal") && path.is_file();
+    if may_be_portable && Portable::read(path)?.is_some() {
+        let why = "it is a packed run and no history; `tribunal replay` repeats and checks it";
+        return Err(HarnessError::new(format!("check {}", path.display()), why));
+    }
+    Ok(())
 }
 
 /// Returns what the checker of a model reads. An unknown model is reported later, by its lookup.

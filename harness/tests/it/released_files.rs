@@ -147,6 +147,17 @@ fn a_portable_run_shows_its_bug_again() {
 }
 
 #[test]
+fn checking_a_portable_run_names_the_command_for_it() {
+    let store = TempDir::new().unwrap();
+    let checked = run(&["check", sample("4db06a49/bug.tribunal").to_str().unwrap()], store.path());
+    assert!(
+        checked.code == Some(254) && checked.err.contains("`tribunal replay`"),
+        "{}",
+        checked.transcript()
+    );
+}
+
+#[test]
 fn the_shards_of_a_sweep_are_merged() {
     let store = TempDir::new().unwrap();
     let [first, second] = ["4db06a49/sweep-1", "4db06a49/sweep-2"].map(|name| copied(name, &store));
