@@ -68,9 +68,11 @@ fn a_fault_of_the_definition_is_injected_observed_and_repaired_or_the_verdict_is
     project.expect(2, &test("--nemesis mark,broken"));
     let summary = project.reports()["own-faults"]["summary"].to_string();
     assert!(summary.contains("broken was planned") && summary.contains("`inject` failed"), "{summary}");
-    assert!(
-        project.expect(254, &test("--nemesis mrak")).err.contains("broken, mark, restore, upgrade, @voting")
-    );
+
+    for (misspelt, known) in [("mrak", "broken, mark, restore, upgrade"), ("pause@votng", ", voting")] {
+        let refusal = project.expect(254, &test(&format!("--nemesis {misspelt}"))).err;
+        assert!(refusal.contains(known), "{refusal}");
+    }
 }
 
 #[test]
