@@ -267,7 +267,7 @@ pub fn shipped_definitions() -> impl Iterator<Item = Definition> {
     system_spec::shipped_definitions().map(Definition::from)
 }
 
-/// Returns the system with this name, in any case, or the one that a file defines ([`names_file`]).
+/// Returns the system with this name, in any case, or the one that a file defines ([`names_file`](crate::names_file)).
 ///
 /// # Errors
 /// If there is none, or its definition is invalid.
