@@ -3,7 +3,7 @@
 #   kind  result  outage  latency  before
 #
 # The result is `partly` if a node was unaffected. The outage is the longest time without a successful operation, the
-# latency the median of successful operations that began during the fault, `before` the same before the first fault;
+# latency the median of successful operations that began during the fault, `before` the same shortly before the first fault;
 # all in milliseconds. An operation that is still open when the fault is repaired may succeed because of the repair; it counts,
 # since it was slow for its client.
 
@@ -57,10 +57,12 @@ function finish(now) {
     result[faults] = /was skipped/ ? "partly" : /"installed":/ ? "installed" : /"doubtful":/ ? "doubtful" : "skipped"
 }
 END {
+    # The first calls wait for the start of the cluster, and those of the last second may be delayed by the fault.
+    from[0] = from[1] - 5000; to[0] = from[1] - 1000
     for (fault = 0; fault <= faults; fault++) {
         count = 0
         for (call = 1; call <= calls; call++)
-            if (fault == 0 ? at[call] < from[1] : at[call] >= from[fault] && at[call] < to[fault]) list[++count] = took[call]
+            if (at[call] >= from[fault] && at[call] < to[fault]) list[++count] = took[call]
         if (fault == 0) before = median(list, count)
         else print name[fault], result[fault], gap[fault], median(list, count), before
     }
