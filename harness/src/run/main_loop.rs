@@ -12,8 +12,9 @@ use crate::run::extension::Extension;
 use crate::run::late_calls::LateCalls;
 use crate::run::pace::Pace;
 use crate::store::observations::Observer;
+use cluster::internal::Reported;
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::internal::{Fault, Kind};
+use history::internal::{Fact, Fault, Kind};
 use history::jsonl::Writer;
 use history::{
     Call, CallKind, Digest, Event, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId, Rng,
@@ -565,10 +566,10 @@ impl<'r, W: Write> Run<'r, W> {
         }
 
         let until = self.late.next_timeout().map_or(until, |(timeout, _)| until.min(timeout));
-        let mut next = self.cluster.next(until.min(now + POLL_INTERVAL))?;
+        let mut next = self.cluster.next_reported(until.min(now + POLL_INTERVAL))?;
         while let Some(event) = next {
             self.handle_event(event)?;
-            next = self.cluster.next(self.cluster.now())?;
+            next = self.cluster.next_reported(self.cluster.now())?;
         }
 
         // A call that may be answered late keeps its worker only until its timeout.
@@ -593,10 +594,10 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    fn handle_event(&mut self, event: ClusterEvent) -> Result<(), HarnessError> {
+    fn handle_event(&mut self, Reported { event, facts }: Reported) -> Result<(), HarnessError> {
         match event {
             ClusterEvent::Completed { process, outcome } => self.handle_completion(process, outcome),
-            ClusterEvent::Injected { fault, result } => self.handle_injection(fault.into(), result),
+            ClusterEvent::Injected { fault, result } => self.handle_injection(fault.into(), result, &facts),
             ClusterEvent::Exited { node, how } => self.handle_exit(node, how),
             ClusterEvent::Violated(violation) => {
                 self.violated = true;
@@ -605,7 +606,12 @@ impl<'r, W: Write> Run<'r, W> {
         }
     }
 
-    fn handle_injection(&mut self, fault: Fault, result: Injection) -> Result<(), HarnessError> {
+    fn handle_injection(
+        &mut self,
+        fault: Fault,
+        result: Injection,
+        facts: &[Fact],
+    ) -> Result<(), HarnessError> {
         self.injecting = self.injecting.saturating_sub(1);
         // The members may have changed.
         self.nodes = self.cluster.client_nodes();
@@ -614,6 +620,10 @@ impl<'r, W: Write> Run<'r, W> {
             Injection::Skipped(_) => self.skipped.push(fault.clone()),
             Injection::Installed(_) if !fault.is_repair() => drop(self.installed.insert(fault.kind())),
             _ => {}
+        }
+
+        if let Some(evidence) = self.observer.as_mut().and_then(|observer| observer.evidence.as_mut()) {
+            evidence.record(self.writer.written(), &fault, facts);
         }
         self.record(Event::Injected { fault: Box::new(fault.into()), result: Box::new(result) })
     }

@@ -1,5 +1,6 @@
 //! Removes secrets from the files of a run, once its nodes have stopped and its checks have read them as they were.
 
+use super::evidence;
 use super::run_directory::RunDirectory;
 use crate::spec::secrets::{MASK, Secrets};
 use cluster::HarnessError;
@@ -14,7 +15,8 @@ use tempfile::NamedTempFile;
 pub const FILE: &str = "masked.txt";
 
 /// The files beside `nodes/` and the history that have output of programs.
-const OUTPUTS: [&str; 5] = ["checks.json", "messages.jsonl", "console.log", "qemu.log", "warden.log"];
+const OUTPUTS: [&str; 6] =
+    ["checks.json", evidence::FILE, "messages.jsonl", "console.log", "qemu.log", "warden.log"];
 
 /// The number of bytes of a file that are searched at a time.
 const CHUNK: usize = 1 << 20;

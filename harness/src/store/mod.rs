@@ -1,6 +1,7 @@
 //! The files of runs.
 
 pub mod clocks;
+pub(crate) mod evidence;
 pub mod history_file;
 pub(crate) mod history_sink;
 pub(crate) mod masking;

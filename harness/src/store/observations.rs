@@ -3,6 +3,7 @@
 //! None of it is part of the history: no checker uses it, and it does not affect the digest.
 
 use crate::store::clocks::ClockWriter;
+use crate::store::evidence::EvidenceWriter;
 use crate::store::node_logs::sizes::SizeWriter;
 use cluster::{Cluster, HarnessError, ResourceUsage, SentMessage};
 use history::{MessageKind, NodeId, Time};
@@ -49,6 +50,8 @@ pub struct Observer {
     /// `None` if only leaders are recorded.
     clocks: Option<ClockWriter>,
     clocks_read_at: Time,
+    /// `None` if only leaders are recorded.
+    pub(crate) evidence: Option<EvidenceWriter>,
     /// `None` if the nodes have no logs.
     log_sizes: Option<SizeWriter>,
     leaders: Vec<(Time, Vec<NodeId>)>,
@@ -66,7 +69,8 @@ impl Observer {
     /// relation to the time of day: then [`Observations::epoch_ns`] is `None`.
     pub fn of(run: &Path, real: bool) -> Observer {
         let log_sizes = real.then(|| SizeWriter::of(run));
-        Observer { clocks: Some(ClockWriter::of(run)), log_sizes, real, ..Observer::of_leaders() }
+        let (clocks, evidence) = (Some(ClockWriter::of(run)), Some(EvidenceWriter::of(run)));
+        Observer { clocks, evidence, log_sizes, real, ..Observer::of_leaders() }
     }
 
     /// Creates an observer that records only the leaders of a simulated cluster, and writes no file.
@@ -74,6 +78,7 @@ impl Observer {
         Observer {
             clocks: None,
             clocks_read_at: Time::ZERO,
+            evidence: None,
             log_sizes: None,
             leaders: Vec::new(),
             terms: Vec::new(),

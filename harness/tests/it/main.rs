@@ -17,6 +17,7 @@ mod detected_bugs;
 mod disks;
 mod drivers;
 mod edges;
+mod evidence;
 mod false_alarms;
 mod fault_pages;
 mod fault_plan;

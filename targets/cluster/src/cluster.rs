@@ -1,5 +1,6 @@
 //! The cluster under test.
 
+use crate::internal::Reported;
 use crate::{Abilities, HarnessError};
 use history::{
     Call, Fault, Injection, InvariantViolation, MessageKind, NodeId, Outcome, ProcessId, Rng, Time,
@@ -99,6 +100,12 @@ pub trait Cluster {
     /// # Errors
     /// If the harness itself fails.
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError>;
+
+    /// Like [`Cluster::next`], with the evidence of faults as data.
+    #[doc(hidden)]
+    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
+        Ok(self.next(until)?.map(Reported::from))
+    }
 
     /// Returns the latest reading of each node's own clock. Nodes that do not report their clocks are missing.
     fn clocks(&self) -> Vec<ClockReading> {

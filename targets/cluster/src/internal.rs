@@ -1,8 +1,8 @@
 //! What Tribunal's crates share about clusters. It may change in any version.
 
-use crate::{Abilities, Cluster};
-use history::MessageKind;
-use history::internal::Kind;
+use crate::{Abilities, Cluster, ClusterEvent};
+use history::internal::{Fact, FaultResult, Kind};
+use history::{Fault, MessageKind};
 use std::collections::BTreeMap;
 
 /// The faults of any kind that a cluster supports.
@@ -51,3 +51,29 @@ impl FaultSupport {
 
 /// For each kind of fault that [`Abilities`] cannot name, whether it can be injected.
 pub type NamedFaults = Vec<(&'static str, Result<(), String>)>;
+
+/// An event of a cluster, with what [`ClusterEvent`] has no place for.
+#[derive(Debug)]
+pub struct Reported {
+    /// What has happened.
+    pub event: ClusterEvent,
+    /// The evidence as data, if a fault or a repair has taken effect.
+    pub facts: Vec<Fact>,
+}
+
+impl Reported {
+    /// Reports the result of a fault or a repair.
+    pub fn injected(fault: Fault, mut result: FaultResult) -> Reported {
+        let facts = match &mut result {
+            FaultResult::Installed(evidence) => std::mem::take(&mut evidence.facts),
+            FaultResult::Skipped(_) | FaultResult::Doubtful(_) => Vec::new(),
+        };
+        Reported { event: ClusterEvent::Injected { fault, result: result.into() }, facts }
+    }
+}
+
+impl From<ClusterEvent> for Reported {
+    fn from(event: ClusterEvent) -> Reported {
+        Reported { event, facts: Vec::new() }
+    }
+}

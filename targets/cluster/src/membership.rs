@@ -1,7 +1,8 @@
 //! Membership changes of simulated and real clusters: which nodes to start and stop, and which changes to request from
 //! the system.
 
-use history::{Evidence, Fault, FaultKind};
+use history::internal::FaultResult;
+use history::{Fault, FaultKind, fact};
 use history::{Injection, Membership, MembershipChange, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -246,8 +247,15 @@ impl MembershipController {
     /// Returns the result of the change at the time `now`: installed when the system reports the new membership, doubtful if
     /// it does not within the time limit, and `None` while the change is in progress.
     pub fn result(&self, roster: &Roster, now: Time) -> Option<Injection> {
+        self.fault_result(roster, now).map(Injection::from)
+    }
+
+    /// Like [`MembershipController::result`], with the evidence as data.
+    #[doc(hidden)]
+    pub fn fault_result(&self, roster: &Roster, now: Time) -> Option<FaultResult> {
         if self.is_done(roster) {
-            return Some(Injection::Installed(Evidence(format!("the system reports: {}", roster.reported))));
+            let seen = fact!("members", "the system reports: {members}", members = &roster.reported);
+            return Some(FaultResult::Installed(seen));
         }
         let limit = self.time_limit().as_secs();
         self.is_overdue(now).then(|| self.unfinished(roster, &format!("within {limit} s")))
@@ -261,11 +269,17 @@ impl MembershipController {
     /// Returns the result of this change if another one begins before it is complete. It is doubtful: the system may still
     /// complete it.
     pub fn superseded(&self, roster: &Roster) -> Injection {
+        self.superseded_result(roster).into()
+    }
+
+    /// Like [`MembershipController::superseded`], in the type of [`MembershipController::fault_result`].
+    #[doc(hidden)]
+    pub fn superseded_result(&self, roster: &Roster) -> FaultResult {
         self.unfinished(roster, "before the next change")
     }
 
-    fn unfinished(&self, roster: &Roster, when: &str) -> Injection {
-        Injection::Doubtful(format!(
+    fn unfinished(&self, roster: &Roster, when: &str) -> FaultResult {
+        FaultResult::Doubtful(format!(
             "the system did not complete the change {when}; it reports: {}",
             roster.reported
         ))

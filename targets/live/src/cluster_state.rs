@@ -5,7 +5,8 @@ use crate::members::Members;
 use crate::message_logs;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
-use cluster::{ClusterEvent, HarnessError, NodeConfig, System};
+use cluster::internal::Reported;
+use cluster::{HarnessError, NodeConfig, System};
 use history::{Call, CallId, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -30,7 +31,7 @@ pub struct ClusterState {
     /// Which nodes are members of the cluster, and the membership change in progress.
     pub members: Members,
     /// The channel to the harness, for events such as fault results and unexpected exits.
-    pub events: mpsc::Sender<ClusterEvent>,
+    pub events: mpsc::Sender<Reported>,
 }
 
 /// How much longer than one node a whole cluster may take to start and to elect a leader.
@@ -56,7 +57,7 @@ impl ClusterState {
         directory: &Path,
         rng: &Rng,
         records_messages: bool,
-        events: mpsc::Sender<ClusterEvent>,
+        events: mpsc::Sender<Reported>,
     ) -> Result<ClusterState, HarnessError> {
         let control = Arc::clone(&hosts).node_control();
         let mut nodes = BTreeMap::new();

@@ -11,6 +11,7 @@ use crate::node::log_lines::LogLines;
 use crate::node::{EXIT_TIMEOUT, Node};
 use crate::platform::Platform;
 use crate::worker::{self, Job};
+use cluster::internal::Reported;
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,
 };
@@ -67,7 +68,7 @@ struct Running {
     cluster: Arc<ClusterState>,
     injector: Arc<Injector>,
     lost_hosts: Arc<LostHosts>,
-    events: mpsc::Receiver<ClusterEvent>,
+    events: mpsc::Receiver<Reported>,
     faults: UnboundedSender<internal::Fault>,
     /// The tasks that inject faults, reconnect lost hosts, and restart nodes.
     tasks: [JoinHandle<()>; 3],
@@ -418,6 +419,10 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
+        Ok(self.next_reported(until)?.map(|reported| reported.event))
+    }
+
+    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
         loop {
             let left = until.since(self.now());
             let running = self.running("wait for the next event of the cluster")?;
@@ -428,14 +433,14 @@ impl<G: Platform> Cluster for LiveCluster<G> {
             }
 
             match running.events.recv_timeout(left.min(POLL_INTERVAL)) {
-                Ok(event) => {
+                Ok(reported) => {
                     // After an unknown outcome a client makes no further calls.
-                    if let ClusterEvent::Completed { process, outcome } = &event
+                    if let ClusterEvent::Completed { process, outcome } = &reported.event
                         && outcome.is_unknown()
                     {
                         running.workers.remove(process);
                     }
-                    return Ok(Some(event));
+                    return Ok(Some(reported));
                 }
                 Err(RecvTimeoutError::Timeout) if left <= POLL_INTERVAL => return Ok(None),
                 Err(RecvTimeoutError::Timeout) => {}

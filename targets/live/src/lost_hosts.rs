@@ -3,7 +3,8 @@
 use crate::faults::{Injector, processes};
 use crate::node::ProcessState;
 use cluster::HarnessError;
-use history::{Injection, NodeId};
+use history::NodeId;
+use history::internal::FaultResult;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -72,7 +73,7 @@ impl LostHosts {
 
             // If the connection was lost again during the start, the next round restores it.
             if self.should_run(id)
-                && let Injection::Doubtful(why) = processes::start(&self.injector, &[id]).await.await
+                && let FaultResult::Doubtful(why) = processes::start(&self.injector, &[id]).await.await
                 && cluster.hosts.is_connected(id)
             {
                 return Err(HarnessError::new(doing, why));
@@ -112,7 +113,8 @@ mod tests {
     use crate::platform::{ChildProcess, Endpoint, Hosts, Placement, Platform};
     use crate::platforms::local::LocalPlatform;
     use crate::sleeper::Sleeper;
-    use cluster::{ClusterEvent, Framing};
+    use cluster::Framing;
+    use cluster::internal::Reported;
     use history::Rng;
     use std::io;
     use std::net::SocketAddr;
@@ -174,7 +176,7 @@ mod tests {
     /// `test`.
     fn with_flapping_hosts(
         seconds: u32,
-        test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<ClusterEvent>, &FlappingHosts),
+        test: impl FnOnce(&Runtime, &Arc<ClusterState>, &mpsc::Receiver<Reported>, &FlappingHosts),
     ) {
         let (directory, rng, id) = (tempfile::tempdir().unwrap(), Rng::new(1), NodeId(1));
         let (system, place) = (Arc::new(Sleeper(seconds)), directory.path());

@@ -10,6 +10,7 @@ pub use process_state::{NodeProcess, ProcessState, Serving};
 use crate::control::node_control::NodeControl;
 use crate::members::JoinedCluster;
 use crate::platform::{ChildProcess, Hosts};
+use cluster::internal::Reported;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
 use history::{Membership, NodeId};
 use linux::log_file;
@@ -45,7 +46,7 @@ pub struct Node {
     system: Arc<dyn System>,
     hosts: Arc<dyn Hosts>,
     control: Arc<dyn NodeControl>,
-    events: mpsc::Sender<ClusterEvent>,
+    events: mpsc::Sender<Reported>,
     state: watch::Sender<ProcessState>,
     thread_handle: Mutex<Option<JoinHandle<()>>>,
     /// Locked while a process is being started, because several tasks start nodes, and while the node's files are changed.
@@ -96,7 +97,7 @@ impl Node {
         system: Arc<dyn System>,
         hosts: Arc<dyn Hosts>,
         control: Arc<dyn NodeControl>,
-        events: mpsc::Sender<ClusterEvent>,
+        events: mpsc::Sender<Reported>,
     ) -> Node {
         Node {
             config,
@@ -309,7 +310,7 @@ impl Node {
     /// Reports that the node's process exited although nothing had stopped it.
     pub fn report_exit(&self, how: String) {
         // If the receiver is gone, the run is over.
-        let _over = self.events.send(ClusterEvent::Exited { node: self.id(), how });
+        let _over = self.events.send(ClusterEvent::Exited { node: self.id(), how }.into());
     }
 
     fn sync_count(&self) -> MutexGuard<'_, SyncCount> {

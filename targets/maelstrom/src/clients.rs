@@ -80,7 +80,7 @@ impl Programs {
             }
             (Step::Done(outcome), open @ Some(_)) => {
                 *open = None;
-                self.reported.push_back(ClusterEvent::Completed { process, outcome });
+                self.reported.push_back(ClusterEvent::Completed { process, outcome }.into());
             }
             (_, None) => {}
         }

@@ -2,12 +2,10 @@
 
 use crate::nodes::Stage;
 use crate::programs::Programs;
-use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::{Evidence, Fault, FaultKind, Injection, NodeId};
-
-fn installed(seen: impl Into<String>) -> Injection {
-    Injection::Installed(Evidence(seen.into()))
-}
+use cluster::internal::Reported;
+use cluster::{Cluster, HarnessError};
+use history::internal::{Evidence, FaultResult};
+use history::{Fault, FaultKind, NodeId, fact};
 
 impl Programs {
     pub(crate) fn apply(&mut self, fault: Fault) -> Result<(), HarnessError> {
@@ -17,55 +15,70 @@ impl Programs {
             Fault::Repair { kind: FaultKind::Kill } => return self.start_nodes(&all, fault),
             Fault::Cut { links, .. } => {
                 self.routes.network.cut(links);
-                installed(format!("{} links cut", links.len()))
+                FaultResult::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
             }
             Fault::Impair { links, trouble } => {
                 self.routes.named.extend(trouble.only);
                 self.routes.network.impair(links, *trouble);
-                installed(format!("{} links impaired", links.len()))
+                FaultResult::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
             }
             Fault::Repair { kind: FaultKind::Partition } => {
                 self.routes.network.heal();
-                installed("all links are restored")
+                FaultResult::Installed(fact!("repaired", "all links are restored"))
             }
             Fault::Repair { kind: FaultKind::Packets } => {
                 let matched = self
                     .routes
                     .network
                     .matched_messages()
-                    .map(|count| format!(", {count} messages matched them"));
+                    .map(|count| fact!("matched", "{count} messages matched them", count));
                 self.routes.network.clear().into_iter().for_each(|held| self.send(held));
-                installed(format!("all link faults are removed{}", matched.unwrap_or_default()))
+                let removed = fact!("repaired", "all link faults are removed");
+                FaultResult::Installed(
+                    matched.into_iter().fold(removed, |all, matched| all.and(", ", matched)),
+                )
             }
-            Fault::Kill { nodes } => self.for_each(nodes, "is gone", "is down already", Programs::kill),
-            Fault::Terminate { nodes } => {
-                self.for_each(nodes, "got SIGTERM", "is down already", Programs::terminate)
+            Fault::Kill { nodes } => {
+                self.for_each(nodes, fact!("exited", "is gone"), "is down already", Programs::kill)
             }
+            Fault::Terminate { nodes } => self.for_each(
+                nodes,
+                fact!("terminating", "got SIGTERM"),
+                "is down already",
+                Programs::terminate,
+            ),
             Fault::Pause { nodes } => {
-                self.for_each(nodes, "is paused", "is down or paused already", |it, node| {
+                self.for_each(nodes, fact!("paused", "is paused"), "is down or paused already", |it, node| {
                     it.pause(node, true)
                 })
             }
             Fault::Resume { nodes } => {
-                self.for_each(nodes, "is resumed", "is not paused", |it, node| it.pause(node, false))
+                self.for_each(nodes, fact!("resumed", "is resumed"), "is not paused", |it, node| {
+                    it.pause(node, false)
+                })
             }
             Fault::Repair { kind: FaultKind::Pause } => {
-                self.for_each(&all, "is resumed", "is not paused", |it, node| it.pause(node, false))
+                self.for_each(&all, fact!("resumed", "is resumed"), "is not paused", |it, node| {
+                    it.pause(node, false)
+                })
             }
             Fault::Skew { nodes, jump_ms, rate_ppm } => {
                 nodes.iter().for_each(|node| self.processes.skew(*node, Some((*jump_ms, *rate_ppm))));
                 let rate = f64::from(*rate_ppm) / 1e6;
-                installed(format!(
-                    "the time of day has jumped by {jump_ms} ms, and the clocks run at {rate:.3} of normal speed"
+                FaultResult::Installed(fact!(
+                    "clock-set",
+                    "the time of day has jumped by {jump_ms} ms, and the clocks run at {rate:.3} of normal speed",
+                    jump_ms,
+                    rate
                 ))
             }
             Fault::Repair { kind: FaultKind::Clock } => {
                 all.iter().for_each(|node| self.processes.skew(*node, None));
-                installed("all clocks are correct")
+                FaultResult::Installed(fact!("repaired", "all clocks are correct"))
             }
-            _ => Injection::Skipped("these nodes do not support it".to_owned()),
+            _ => FaultResult::Skipped("these nodes do not support it".to_owned()),
         };
-        self.reported.push_back(ClusterEvent::Injected { fault, result });
+        self.reported.push_back(Reported::injected(fault, result));
         Ok(())
     }
 
@@ -73,20 +86,24 @@ impl Programs {
     fn for_each(
         &mut self,
         nodes: &[NodeId],
-        done: &str,
+        done: Evidence,
         otherwise: &str,
         act: impl Fn(&mut Programs, NodeId) -> bool,
-    ) -> Injection {
+    ) -> FaultResult {
         let hit: Vec<NodeId> = nodes.iter().copied().filter(|node| act(self, *node)).collect();
         if hit.is_empty() {
-            Injection::Skipped(self.each(nodes, otherwise))
+            let reasons = nodes.iter().map(|node| format!("{} {otherwise}", self.name(*node)));
+            FaultResult::Skipped(reasons.collect::<Vec<_>>().join(", "))
         } else {
-            installed(self.each(&hit, done))
+            FaultResult::Installed(self.each(&hit, &done))
         }
     }
 
-    fn each(&self, nodes: &[NodeId], words: &str) -> String {
-        nodes.iter().map(|node| format!("{} {words}", self.name(*node))).collect::<Vec<_>>().join(", ")
+    /// Returns the same observation for each of these nodes.
+    fn each(&self, nodes: &[NodeId], seen: &Evidence) -> Evidence {
+        let of_node =
+            |node: &NodeId| seen.clone().after(&format!("{} ", self.name(*node))).with("node", node);
+        Evidence::join(nodes.iter().map(of_node), ", ")
     }
 
     fn kill(&mut self, node: NodeId) -> bool {
@@ -141,10 +158,12 @@ impl Programs {
                 continue;
             }
             let result = match nodes.is_empty() {
-                true => Injection::Skipped("no node is down".to_owned()),
-                false => installed(self.each(&nodes, "was started with its data directory")),
+                true => FaultResult::Skipped("no node is down".to_owned()),
+                false => FaultResult::Installed(
+                    self.each(&nodes, &fact!("started", "was started with its data directory")),
+                ),
             };
-            self.reported.push_back(ClusterEvent::Injected { fault, result });
+            self.reported.push_back(Reported::injected(fault, result));
         }
     }
 }

@@ -222,11 +222,8 @@ impl Programs {
     pub(crate) fn violate(&mut self, happened: &str, Breach { name, why, rule }: Breach) {
         if !std::mem::replace(&mut self.is_violated, true) {
             let (story, source) = (format!("{happened}; {why}"), format!("the rule that {rule}"));
-            self.reported.push_back(ClusterEvent::Violated(InvariantViolation {
-                property: name.to_owned(),
-                source,
-                story,
-            }));
+            let violation = InvariantViolation { property: name.to_owned(), source, story };
+            self.reported.push_back(ClusterEvent::Violated(violation).into());
         }
     }
 
@@ -268,7 +265,7 @@ impl Programs {
             Stage::Terminating(false) => {}
             _ => {
                 let how = format!("{status}{}", self.node(node).log_excerpt());
-                self.reported.push_back(ClusterEvent::Exited { node, how });
+                self.reported.push_back(ClusterEvent::Exited { node, how }.into());
             }
         }
         self.enter(node, Stage::Down);

@@ -8,6 +8,7 @@ use crate::processes::{Processes, RealProcesses, SimulatedProcesses};
 use crate::routing::Routes;
 use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
+use cluster::internal::Reported;
 use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage};
 use history::{Call, CallKind, Fault, FaultKind, MessageKind, NodeId, ProcessId, Rng, Time};
 use sim::EventQueue;
@@ -54,7 +55,7 @@ pub struct Programs {
     pub(crate) services: Services,
     pub(crate) journal: Journal,
     /// The events that `next` has not returned yet.
-    pub(crate) reported: VecDeque<ClusterEvent>,
+    pub(crate) reported: VecDeque<Reported>,
     /// Whether a node has broken the protocol, after which nothing more happens.
     pub(crate) is_violated: bool,
     /// The faults whose results wait until nodes have started.
@@ -201,7 +202,7 @@ impl Cluster for Programs {
         self.nodes().into_iter().try_for_each(|node| self.start_node(node))?;
         while self.serving().len() < self.nodes.len() {
             self.step(Time::NEVER)?;
-            let why = match self.reported.pop_front() {
+            let why = match self.reported.pop_front().map(|reported| reported.event) {
                 Some(ClusterEvent::Violated(it)) => {
                     format!("{}: {}. This violates {}", it.property, it.story, it.source)
                 }
@@ -232,6 +233,10 @@ impl Cluster for Programs {
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
+        Ok(self.next_reported(until)?.map(|reported| reported.event))
+    }
+
+    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
         let arrived = self.routes.arrived.len();
         while self.reported.is_empty()
             && !self.is_violated

@@ -1,29 +1,30 @@
-//! Injection and repair of faults in the simulation.
+//! FaultResult and repair of faults in the simulation.
 
 use crate::disk::CrashLoss;
 use crate::simulation::Simulation;
-use history::{Evidence, Fault, FaultKind, Injection, LinkFault, MessageKind, NodeId, Unsynced};
+use history::internal::{Evidence, FaultResult};
+use history::{Fault, FaultKind, LinkFault, MessageKind, NodeId, Unsynced, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
     /// Injects or repairs a fault and returns the result. Terminations and membership changes take time, so they are
     /// not handled here.
-    pub(crate) fn apply(&mut self, fault: &Fault) -> Injection {
+    pub(crate) fn apply(&mut self, fault: &Fault) -> FaultResult {
         match fault {
             Fault::Cut { links, .. } => {
                 self.network.cut(links);
-                installed(format!("{} links cut", links.len()))
+                FaultResult::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
             }
             Fault::Impair { links, trouble } => {
                 let only = trouble.only.map(current_name::<P>);
                 self.network.impair(links, LinkFault { only, ..*trouble });
-                installed(format!("{} links impaired", links.len()))
+                FaultResult::Installed(fact!("links-impaired", "{links} links impaired", links = links.len()))
             }
             Fault::Kill { nodes } => {
                 self.inject_into_each(nodes, "is down already", |sim, node| sim.kill(node))
             }
             Fault::Terminate { .. } => {
-                Injection::Skipped("termination takes time and is handled separately".to_owned())
+                FaultResult::Skipped("termination takes time and is handled separately".to_owned())
             }
             Fault::Crash { nodes, unsynced } => {
                 self.inject_into_each(nodes, "is down already", |sim, node| sim.crash(node, *unsynced))
@@ -48,12 +49,17 @@ impl<P: Protocol> Simulation<P> {
                     let now = sim.now;
                     sim.machine(node).clock.skew(now, 0, *rate_ppm);
                     sim.reschedule_wake(node);
-                    Some(format!("its clock runs at {rate:.3} of normal speed{jumped}"))
+                    Some(fact!(
+                        "clock-set",
+                        "its clock runs at {rate:.3} of normal speed{jumped}",
+                        rate,
+                        jump_ms
+                    ))
                 })
             }
             Fault::Sicken { nodes, illness: disk_fault } => self.inject_into_each(nodes, "", |sim, node| {
                 sim.machine(node).disk_fault = Some(*disk_fault);
-                Some(format!("its disk has a fault: {disk_fault}"))
+                Some(fact!("disk-faulty", "its disk has a fault: {disk_fault}", disk_fault))
             }),
             Fault::Press { nodes, pressure } => self.inject_into_each(
                 nodes,
@@ -66,7 +72,7 @@ impl<P: Protocol> Simulation<P> {
                 })
             }
             Fault::Members { .. } => {
-                Injection::Skipped("membership changes are handled separately".to_owned())
+                FaultResult::Skipped("membership changes are handled separately".to_owned())
             }
             Fault::Repair { kind } => self.repair(*kind),
         }
@@ -78,20 +84,20 @@ impl<P: Protocol> Simulation<P> {
         &mut self,
         nodes: &[NodeId],
         otherwise: &str,
-        mut act: impl FnMut(&mut Self, NodeId) -> Option<String>,
-    ) -> Injection {
+        mut act: impl FnMut(&mut Self, NodeId) -> Option<Evidence>,
+    ) -> FaultResult {
         inject_into_each(nodes, otherwise, &mut |node| act(self, node))
     }
 
     /// Kills the process of a node. Returns the evidence; `None` if the node is down already.
-    pub(crate) fn kill(&mut self, node: NodeId) -> Option<String> {
+    pub(crate) fn kill(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
         if machine.core.is_none() && !machine.starting {
             return None;
         }
         machine.disk.kill(&mut self.disk_rng);
         self.stop_process(node);
-        Some("its process is gone".to_owned())
+        Some(fact!("exited", "its process is gone"))
     }
 
     /// Stops a node that is no longer a member. It stays down unless it joins again.
@@ -101,49 +107,55 @@ impl<P: Protocol> Simulation<P> {
         let _was_down = self.kill(node);
     }
 
-    fn crash(&mut self, node: NodeId, unsynced: Option<Unsynced>) -> Option<String> {
+    fn crash(&mut self, node: NodeId, unsynced: Option<Unsynced>) -> Option<Evidence> {
         let machine = &mut self.machines[usize::from(node.0 - 1)];
         if machine.core.is_none() && !machine.starting {
             return None;
         }
         let CrashLoss { lost, torn, unreadable } = machine.disk.crash(unsynced, &mut self.disk_rng);
         self.stop_process(node);
-        Some(format!("power failure: {lost} unsynced records lost, {torn} torn, {unreadable} unreadable"))
+        Some(fact!(
+            "records-lost",
+            "power failure: {lost} unsynced records lost, {torn} torn, {unreadable} unreadable",
+            lost,
+            torn,
+            unreadable
+        ))
     }
 
     /// Starts a node; one that is terminating starts afterwards. Returns the evidence; `None` if the node runs already.
-    pub(crate) fn start_if_down(&mut self, node: NodeId) -> Option<String> {
+    pub(crate) fn start_if_down(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = self.machine(node);
         let records = machine.disk.len();
         if machine.terminating {
             machine.restart = true;
-            return Some("starts as soon as it has terminated".to_owned());
+            return Some(fact!("started", "starts as soon as it has terminated"));
         }
         if machine.core.is_some() {
             return None;
         }
         self.start_node(node);
-        Some(format!("starts with {records} records on its disk"))
+        Some(fact!("started", "starts with {records} records on its disk", records))
     }
 
     /// Pauses a node. Returns the evidence; `None` if the node is down or paused already.
-    pub(crate) fn pause(&mut self, node: NodeId) -> Option<String> {
+    pub(crate) fn pause(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = self.machine(node);
         if machine.core.is_none() && !machine.starting || machine.paused.is_some() {
             return None;
         }
         machine.paused = Some(Vec::new());
-        Some("it is paused".to_owned())
+        Some(fact!("paused", "it is paused"))
     }
 
-    fn resume_unless_frozen(&mut self, node: NodeId) -> Option<String> {
+    fn resume_unless_frozen(&mut self, node: NodeId) -> Option<Evidence> {
         let machine = self.machine(node);
         machine.paused.as_ref().filter(|_| !machine.frozen)?;
         self.resume(node);
-        Some("it is resumed".to_owned())
+        Some(fact!("resumed", "it is resumed"))
     }
 
-    fn repair(&mut self, kind: FaultKind) -> Injection {
+    fn repair(&mut self, kind: FaultKind) -> FaultResult {
         let nodes = self.roster.members();
         let named = |fault: fn(Vec<NodeId>) -> Fault| fault(nodes.clone());
         match kind {
@@ -155,18 +167,18 @@ impl<P: Protocol> Simulation<P> {
             FaultKind::Pressure => return self.release(),
             FaultKind::Damage => return self.repair_data(),
             FaultKind::Members => {
-                return Injection::Skipped("membership changes are handled separately".to_owned());
+                return FaultResult::Skipped("membership changes are handled separately".to_owned());
             }
             FaultKind::Clock => {
                 return self.apply(&Fault::Skew { nodes, jump_ms: 0, rate_ppm: 1_000_000 });
             }
         }
-        installed("all links are restored".to_owned())
+        FaultResult::Installed(fact!("repaired", "all links are restored"))
     }
 
     /// Removes all disk faults, and starts the nodes that had exited because of them.
-    fn repair_disks(&mut self) -> Injection {
-        let mut seen = vec!["all disk faults are removed".to_owned()];
+    fn repair_disks(&mut self) -> FaultResult {
+        let mut seen = vec![fact!("repaired", "all disk faults are removed")];
         for node in self.ids.clone() {
             let machine = self.machine(node);
             machine.disk_fault = None;
@@ -175,10 +187,10 @@ impl<P: Protocol> Simulation<P> {
                 && self.roster.has_member(node)
                 && let Some(started) = self.start_if_down(node)
             {
-                seen.push(format!("{node}, which had exited: {started}"));
+                seen.push(fact!("started", "{node}, which had exited: {started}", node));
             }
         }
-        installed(seen.join(", "))
+        FaultResult::Installed(Evidence::join(seen, ", "))
     }
 
     /// Reschedules the wake of a node after its clock was changed.
@@ -192,33 +204,26 @@ impl<P: Protocol> Simulation<P> {
 fn inject_into_each(
     nodes: &[NodeId],
     otherwise: &str,
-    act: &mut dyn FnMut(NodeId) -> Option<String>,
-) -> Injection {
+    act: &mut dyn FnMut(NodeId) -> Option<Evidence>,
+) -> FaultResult {
     let (mut done, mut left) = (Vec::new(), Vec::new());
     for node in nodes {
         match act(*node) {
-            Some(seen) => done.push(format!("{node}: {seen}")),
+            Some(seen) => done.push(seen.of_node(*node)),
             None => left.push(format!("{node} {otherwise}")),
         }
     }
-    if done.is_empty() { skipped(left) } else { installed(done.join(", ")) }
+    if done.is_empty() {
+        FaultResult::skipped(&left)
+    } else {
+        FaultResult::Installed(Evidence::join(done, ", "))
+    }
 }
 
 /// Returns the current name of a kind of message. A fault in a saved plan may use the name of version 0.1.
 fn current_name<P: Protocol>(kind: MessageKind) -> MessageKind {
     let renamed = P::RENAMED_MESSAGES.iter().find(|(old, _)| *old == kind.to_string());
     renamed.and_then(|(_, new)| new.parse().ok()).unwrap_or(kind)
-}
-
-/// Creates the result of a fault that affected no node. There is a reason for each node that the fault names.
-pub(crate) fn skipped(reasons: Vec<String>) -> Injection {
-    let none = "the fault names no nodes".to_owned();
-    Injection::Skipped(if reasons.is_empty() { none } else { reasons.join(", ") })
-}
-
-/// Creates the result of a successful injection, with `seen` as the evidence.
-pub(crate) fn installed(seen: String) -> Injection {
-    Injection::Installed(Evidence(seen))
 }
 
 #[cfg(test)]

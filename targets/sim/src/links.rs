@@ -1,17 +1,20 @@
 //! The repair of link faults: messages that were held back or queued are sent.
 
-use crate::faults::installed;
 use crate::machine::Event;
 use crate::simulation::Simulation;
-use history::{Injection, Link};
+use history::internal::FaultResult;
+use history::{Link, fact};
 use protocols::Protocol;
 
 impl<P: Protocol> Simulation<P> {
     /// Removes all link faults except cuts, and returns the result of this repair. Messages that a link held back, or
     /// that waited because of its limited rate, are sent now: draining such a queue could take longer than the rest of
     /// the run.
-    pub(crate) fn repair_links(&mut self) -> Injection {
-        let seen = self.network.matched_messages().map(|count| format!(", {count} messages matched them"));
+    pub(crate) fn repair_links(&mut self) -> FaultResult {
+        let matched = self
+            .network
+            .matched_messages()
+            .map(|count| fact!("matched", "{count} messages matched them", count));
         let (now, network) = (self.now, &self.network);
         let queued = self.events.remove(|event| match event {
             Event::Deliver { to, from, .. } => {
@@ -27,7 +30,8 @@ impl<P: Protocol> Simulation<P> {
         for (from, to, message) in self.network.clear().into_iter().chain(queued) {
             self.send(from, to, message);
         }
-        installed(format!("all link faults are removed{}", seen.unwrap_or_default()))
+        let removed = fact!("repaired", "all link faults are removed");
+        FaultResult::Installed(matched.into_iter().fold(removed, |all, matched| all.and(", ", matched)))
     }
 }
 

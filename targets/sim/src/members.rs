@@ -2,7 +2,8 @@
 
 use crate::machine::Event;
 use crate::simulation::Simulation;
-use cluster::{ClusterEvent, MembershipController, MembershipStep};
+use cluster::internal::Reported;
+use cluster::{MembershipController, MembershipStep};
 use history::{Fault, FaultKind};
 use protocols::{Input, Protocol};
 use std::time::Duration;
@@ -29,9 +30,10 @@ impl<P: Protocol> Simulation<P> {
     pub(crate) fn start_membership_change(&mut self, fault: &Fault) {
         self.read_members();
         if let Some(before) = self.controller.take() {
-            let result =
-                before.result(&self.roster, self.now).unwrap_or_else(|| before.superseded(&self.roster));
-            self.cluster_events.push_back(ClusterEvent::Injected { fault: before.fault().clone(), result });
+            let result = before
+                .fault_result(&self.roster, self.now)
+                .unwrap_or_else(|| before.superseded_result(&self.roster));
+            self.report(Reported::injected(before.fault().clone(), result));
         }
         self.change_number += 1;
         self.controller = MembershipController::new(fault, self.initial_members.len(), self.now);
@@ -56,11 +58,8 @@ impl<P: Protocol> Simulation<P> {
                 }
             }
         }
-        match controller.result(&self.roster, self.now) {
-            Some(result) => {
-                self.cluster_events
-                    .push_back(ClusterEvent::Injected { fault: controller.fault().clone(), result });
-            }
+        match controller.fault_result(&self.roster, self.now) {
+            Some(result) => self.report(Reported::injected(controller.fault().clone(), result)),
             None => {
                 self.controller = Some(controller);
                 self.events.schedule(self.now + INTERVAL, Event::ChangeMembers { change_number });

@@ -5,6 +5,7 @@ use crate::event_queue::EventQueue;
 use crate::machine::{Event, Machine};
 use crate::network::Network;
 use crate::{Conditions, Environment};
+use cluster::internal::Reported;
 use cluster::{
     Abilities, Cluster, ClusterEvent, HarnessError, MembershipController, Redirect, ResourceUsage, Roster,
     SentMessage,
@@ -44,7 +45,7 @@ pub struct Simulation<P: Protocol> {
     calls: BTreeMap<u64, OpenCall>,
     calls_made: u64,
     /// The events that `next` has not returned yet.
-    pub(crate) cluster_events: VecDeque<ClusterEvent>,
+    pub(crate) cluster_events: VecDeque<Reported>,
     /// The kinds of messages for which faults wait.
     awaited_messages: Vec<MessageKind>,
     /// The awaited messages that have arrived, with their receivers.
@@ -162,7 +163,7 @@ impl<P: Protocol> Simulation<P> {
         self.now = self.now.max(time);
         if self.events_at_once == MAX_EVENTS_AT_ONCE {
             self.violated = true;
-            self.cluster_events.push_back(ClusterEvent::Violated(InvariantViolation {
+            self.report(ClusterEvent::Violated(InvariantViolation {
                 property: "progress".to_owned(),
                 source: "the rule that a node does finite work for each input".to_owned(),
                 story: format!(
@@ -348,7 +349,7 @@ impl<P: Protocol> Simulation<P> {
         let state = self.machines[usize::from(node.0 - 1)].core.as_ref();
         if let Err(violation) = self.invariants.observe(node, state) {
             self.violated = true;
-            self.cluster_events.push_back(ClusterEvent::Violated(*violation));
+            self.report(ClusterEvent::Violated(*violation));
         }
     }
 
@@ -416,7 +417,7 @@ impl<P: Protocol> Simulation<P> {
 
     fn complete(&mut self, call: u64, outcome: Outcome) {
         if let Some(open) = self.calls.remove(&call) {
-            self.cluster_events.push_back(ClusterEvent::Completed { process: open.process, outcome });
+            self.report(ClusterEvent::Completed { process: open.process, outcome });
         }
     }
 
@@ -452,6 +453,11 @@ impl<P: Protocol> Simulation<P> {
             self.handle(event);
         }
         self.schedule_wake(node);
+    }
+
+    /// Queues an event for the harness.
+    pub(crate) fn report(&mut self, event: impl Into<Reported>) {
+        self.cluster_events.push_back(event.into());
     }
 }
 
@@ -589,11 +595,15 @@ impl<P: Protocol> Cluster for Simulation<P> {
             return Ok(());
         }
         let result = self.apply(&fault);
-        self.cluster_events.push_back(ClusterEvent::Injected { fault, result });
+        self.report(Reported::injected(fault, result));
         Ok(())
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
+        Ok(self.next_reported(until)?.map(|reported| reported.event))
+    }
+
+    fn next_reported(&mut self, until: Time) -> Result<Option<Reported>, HarnessError> {
         loop {
             if let Some(event) = self.cluster_events.pop_front() {
                 return Ok(Some(event));

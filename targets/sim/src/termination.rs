@@ -1,10 +1,10 @@
 //! Graceful termination: a node receives SIGTERM, finishes its work and exits.
 
 use crate::Simulation;
-use crate::faults::{installed, skipped};
 use crate::machine::Event;
-use cluster::ClusterEvent;
-use history::{Fault, Injection, NodeId, Time};
+use cluster::internal::Reported;
+use history::internal::{Evidence, FaultResult};
+use history::{Fault, NodeId, Time, fact};
 use protocols::{Input, Protocol};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub struct Termination {
     /// The nodes that still run, with the incarnation that was requested to terminate.
     remaining: Vec<(NodeId, u32)>,
     /// The evidence that nodes have terminated.
-    seen: Vec<String>,
+    seen: Vec<Evidence>,
     /// Why it is doubtful whether some nodes terminated gracefully.
     doubts: Vec<String>,
 }
@@ -37,7 +37,7 @@ impl<P: Protocol> Simulation<P> {
             }
             let machine = self.machine(node);
             if machine.core.is_none() || machine.paused.is_some() || machine.terminating {
-                seen.push(format!("{node} is paused or already down"));
+                seen.push(Evidence::note(format!("{node} is paused or already down")));
                 continue;
             }
             machine.terminating = true;
@@ -45,8 +45,7 @@ impl<P: Protocol> Simulation<P> {
             self.drive(node, Input::Stop);
         }
         if remaining.is_empty() {
-            let result = skipped(seen);
-            return self.cluster_events.push_back(ClusterEvent::Injected { fault, result });
+            return self.report(Reported::injected(fault, FaultResult::skipped(&seen)));
         }
         self.check_termination(Termination { fault, requested_at, remaining, seen, doubts: Vec::new() });
     }
@@ -55,6 +54,7 @@ impl<P: Protocol> Simulation<P> {
     /// node remains.
     pub(crate) fn check_termination(&mut self, mut termination: Termination) {
         let took = self.now.since(termination.requested_at);
+        let after_ms = took.as_millis();
         for (node, incarnation) in std::mem::take(&mut termination.remaining) {
             let machine = &mut self.machines[usize::from(node.0 - 1)];
             if machine.incarnation != incarnation {
@@ -62,9 +62,8 @@ impl<P: Protocol> Simulation<P> {
             } else if machine.has_stopped() {
                 machine.disk.sync();
                 self.finish_termination(node);
-                termination
-                    .seen
-                    .push(format!("{node}: it finished its work and exited after {} ms", took.as_millis()));
+                let seen = fact!("exited", "it finished its work and exited after {after_ms} ms", after_ms);
+                termination.seen.push(seen.of_node(node));
             } else if took < STOP_TIMEOUT {
                 termination.remaining.push((node, incarnation));
             } else {
@@ -76,8 +75,13 @@ impl<P: Protocol> Simulation<P> {
                         .doubts
                         .push(format!("{node}: it was paused, so it did not handle SIGTERM and was killed"));
                 } else {
-                    let text = format!("{node} exited after {} ms with unfinished work", took.as_millis());
-                    termination.seen.push(text);
+                    let seen = fact!(
+                        "exited",
+                        "{node} exited after {after_ms} ms with unfinished work",
+                        node,
+                        after_ms
+                    );
+                    termination.seen.push(seen);
                 }
             }
         }
@@ -85,11 +89,7 @@ impl<P: Protocol> Simulation<P> {
             return self.events.schedule(self.now + INTERVAL, Event::Terminate(Box::new(termination)));
         }
         let Termination { fault, seen, doubts, .. } = termination;
-        let result = match doubts.is_empty() {
-            true => installed(seen.join(", ")),
-            false => Injection::Doubtful([doubts, seen].concat().join(", ")),
-        };
-        self.cluster_events.push_back(ClusterEvent::Injected { fault, result });
+        self.report(Reported::injected(fault, FaultResult::conclude(seen, doubts, ", ")));
     }
 
     /// Ends a node, and restarts it at once if a start was requested in the meantime.

@@ -44,7 +44,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
 /// How far below a run directory its pages read: `nodes/n1/node.log`.
 const LOG_DEPTH: usize = 3;
 /// The files of a run that can be read.
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "test.json",
     "plan.json",
     "history.jsonl",
@@ -52,6 +52,7 @@ const FILES: [&str; 8] = [
     "junit.xml",
     "operations.json",
     "observations.json",
+    "evidence.jsonl",
     "bug.tribunal",
 ];
 

@@ -2,10 +2,12 @@
 
 mod call_name;
 mod end;
+mod evidence;
 mod fault;
 mod trigger;
 
 pub use call_name::CallName;
 pub use end::End;
+pub use evidence::{Evidence, Fact, FaultResult};
 pub use fault::{Fault, Kind, OpenFault};
 pub use trigger::{LogTrigger, Trigger};

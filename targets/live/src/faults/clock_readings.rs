@@ -2,7 +2,8 @@
 
 use super::clocks::{AppliedClockChange, ClockOffsets};
 use crate::node::ClockSample;
-use history::NodeId;
+use history::internal::Evidence;
+use history::{NodeId, fact};
 use std::time::{Duration, Instant};
 
 /// The shortest time over which a clock's rate is measured.
@@ -40,7 +41,7 @@ impl ClockReadings {
     }
 
     /// Adds a reading. Returns the result if no further reading is needed.
-    pub fn add(&mut self, sample: ClockSample) -> Option<Result<String, String>> {
+    pub fn add(&mut self, sample: ClockSample) -> Option<Result<Evidence, String>> {
         let (id, AppliedClockChange { old, new }) = (self.node, self.change);
         let origin = *self.origin.get_or_insert_with(|| MonotonicOrigin::of(&sample, &new));
         if !matches(&sample, &origin, &new) {
@@ -67,7 +68,7 @@ impl ClockReadings {
     ///
     /// # Errors
     /// If no reading shows the change: a text that says so, for the fault's result.
-    pub fn result(&self) -> Result<String, String> {
+    pub fn result(&self) -> Result<Evidence, String> {
         let (id, AppliedClockChange { old, new }) = (self.node, self.change);
         let Some((last, origin)) = self.samples.last().zip(self.origin) else {
             return Err(format!("{id} does not report its clocks"));
@@ -75,11 +76,18 @@ impl ClockReadings {
         if !self.is_changed {
             return Err(format!("no change of {id}'s clocks was observed"));
         }
-        let mut text = format!("{id}'s wall clock is now {} s ahead", seconds(last.wall().middle()));
+
+        let ahead_ns = last.wall().middle();
+        let ahead = seconds(ahead_ns);
+        let mut seen = fact!("wall-clock", "{id}'s wall clock is now {ahead} s ahead", ahead_ns);
+
         let jumped = new.monotonic_at(last.to) - old.monotonic_at(last.to);
         if self.has_before && jumped.abs() > MEASUREMENT_ERROR {
-            text += &format!(", its monotonic clock {} s", seconds(last.monotonic(&origin).middle()));
+            let ahead_ns = last.monotonic(&origin).middle();
+            let ahead = seconds(ahead_ns);
+            seen = seen.and(", ", fact!("monotonic-clock", "its monotonic clock {ahead} s", ahead_ns));
         }
+
         if (old.wall.rate_ppm != new.wall.rate_ppm || new.wall.rate_ppm != 1_000_000)
             && let Some((first, last)) = self.rate_samples(RATE_WINDOW / 2)
         {
@@ -87,12 +95,16 @@ impl ClockReadings {
             let ran = |from: i64, to: i64| (to - from) as f64 / span.as_nanos() as f64;
             let wall = ran(first.clock.wall_ns, last.clock.wall_ns);
             let monotonic = ran(first.clock.monotonic_ns, last.clock.monotonic_ns);
-            text += &format!(
-                "; its clocks run at {wall:.3} (wall) and {monotonic:.3} (monotonic) times the true rate, over {} ms",
-                span.as_millis()
+            let rates = fact!(
+                "clock-rates",
+                "its clocks run at {wall:.3} (wall) and {monotonic:.3} (monotonic) times the true rate, over {over_ms} ms",
+                wall,
+                monotonic,
+                over_ms = span.as_millis()
             );
+            seen = seen.and("; ", rates);
         }
-        Ok(text)
+        Ok(seen.with("node", &id))
     }
 
     /// Returns a reading at least `window` before the last one, and the last one, if they give the rate precisely enough. The
@@ -217,7 +229,8 @@ mod tests {
             let clock = ClockTimes { wall_ns: shown, monotonic_ns: shown };
             readings.add(ClockSample { from, to, host_wall_ns: nanos_between(zero, from), clock })
         });
-        (early.clone().unwrap_or_else(|| readings.result()), early.is_some())
+        let result = early.clone().unwrap_or_else(|| readings.result());
+        (result.map(|evidence| evidence.to_string()), early.is_some())
     }
 
     #[test]

@@ -5,11 +5,12 @@
 //! it would be without the restart.
 
 use super::clock_readings::ClockReadings;
-use super::{Injector, PendingResult, at_once, conclusion, installed};
+use super::{Injector, PendingResult, at_once, conclusion, notes, nothing_to_do};
 use crate::control::node_control::NodeControl;
 use crate::node::{ClockSample, Node};
 use agent::ClocksBeforeAfter;
-use history::{Injection, NodeId};
+use history::internal::{Evidence, FaultResult};
+use history::{NodeId, fact};
 use linux::clock::{ClockChange, ClockShifts, Jump, Shift};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -243,9 +244,9 @@ pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate
         }
     }
     if skewed.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
-    Box::pin(observe_all(skewed, skipped, Vec::new()))
+    Box::pin(observe_all(skewed, notes(skipped), Vec::new()))
 }
 
 /// Repairs all clock faults: every node reads the true clocks again.
@@ -270,7 +271,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
         }
     }
     if restored.is_empty() && doubts.is_empty() && seen.is_empty() {
-        return at_once(installed("no clock was changed"));
+        return nothing_to_do("no clock was changed");
     }
     Box::pin(observe_all(restored, seen, doubts))
 }
@@ -286,8 +287,8 @@ async fn read_before_change(node: &Arc<Node>, pid: Pid) -> Option<ClockSample> {
     None
 }
 
-fn starts_with_true_clocks(node: NodeId) -> String {
-    format!("{node} is down and will start with true clocks")
+fn starts_with_true_clocks(node: NodeId) -> Evidence {
+    fact!("repaired", "{node} is down and will start with true clocks", node)
 }
 
 /// Applies the clock fault of a restarted node to the node's new process `pid`. Returns what is needed to observe the
@@ -319,7 +320,11 @@ fn running(node: &Node) -> Option<Pid> {
 }
 
 /// Observes all nodes at the same time.
-async fn observe_all(nodes: Vec<SkewedNode>, mut seen: Vec<String>, mut doubts: Vec<String>) -> Injection {
+async fn observe_all(
+    nodes: Vec<SkewedNode>,
+    mut seen: Vec<Evidence>,
+    mut doubts: Vec<String>,
+) -> FaultResult {
     let observing: Vec<_> = nodes.into_iter().map(|node| tokio::spawn(node.observe())).collect();
     for observed in observing {
         match observed.await {
@@ -344,7 +349,7 @@ impl SkewedNode {
     ///
     /// # Errors
     /// If they show another time, or none: a text that says so, for the fault's result.
-    pub async fn observe(self) -> Result<String, String> {
+    pub async fn observe(self) -> Result<Evidence, String> {
         let deadline = Instant::now() + OBSERVATION_TIMEOUT;
         let mut readings = ClockReadings::new(self.node.id(), self.change, self.before);
         if let Some(result) = self.after.and_then(|sample| readings.add(sample)) {

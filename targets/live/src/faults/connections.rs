@@ -1,12 +1,12 @@
 //! Resets the open TCP connections of nodes. The fault counts as installed if the kernel has destroyed at least one.
 
 use super::namespaces::{clients_of, network_of};
-use super::{Injector, Mechanism, PendingResult, at_once, conclusion, installed, skipped};
+use super::{Injector, Mechanism, PendingResult, at_once, conclusion, nothing_to_do};
 use crate::cluster_state::ClusterState;
 use crate::network::local_addresses;
 use crate::platform::{PORTS, Platform};
-use history::NodeId;
-use history::internal::OpenFault;
+use history::internal::{FaultResult, OpenFault};
+use history::{NodeId, fact};
 use linux::net::internal::TcpSockets;
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -14,12 +14,8 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub const RESETS: Mechanism = Mechanism {
-    kind: "connection",
-    check,
-    inject,
-    repair: |_| at_once(installed("a reset needs no repair")),
-};
+pub const RESETS: Mechanism =
+    Mechanism { kind: "connection", check, inject, repair: |_| nothing_to_do("a reset needs no repair") };
 
 fn check(platform: &dyn Platform) -> Result<(), String> {
     // Elsewhere nothing proves that a socket is one of the node.
@@ -42,12 +38,24 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
         match reset(&injector.cluster, node, of_clients) {
             Ok(None) => idle.push(format!("{node} is down")),
             Ok(Some(0)) => idle.push(format!("{node} has no connection with {others}")),
-            Ok(Some(1)) => seen.push(format!("{node}: 1 connection with {others} was reset")),
-            Ok(Some(count)) => seen.push(format!("{node}: {count} connections with {others} were reset")),
+            Ok(Some(count)) => {
+                let (connections, were) =
+                    if count == 1 { ("connection", "was") } else { ("connections", "were") };
+                seen.push(fact!(
+                    "reset",
+                    "{node}: {count} {connections} with {others} {were} reset",
+                    node,
+                    count
+                ));
+            }
             Err(why) => doubts.push(format!("{node}: {why}")),
         }
     }
-    at_once(if seen.is_empty() && doubts.is_empty() { skipped(&idle) } else { conclusion(seen, doubts) })
+    at_once(if seen.is_empty() && doubts.is_empty() {
+        FaultResult::skipped(&idle)
+    } else {
+        conclusion(seen, doubts)
+    })
 }
 
 /// Resets the connections of a node with the clients or with the other nodes. Returns their number; `None` if it is down.

@@ -1,10 +1,11 @@
 //! Corruption of data files: a node is killed, its files are changed, and it is started again. The result of the fault
 //! is known after the start.
 
-use super::{Injector, PendingResult, at_once, installed, processes};
+use super::{Injector, PendingResult, at_once, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, Node};
-use history::{FileCorruption, Injection, NodeId, Rng};
+use history::internal::{Evidence, FaultResult};
+use history::{FileCorruption, NodeId, Rng, fact};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -103,31 +104,31 @@ pub async fn corrupt(
     for node in nodes {
         let id = node.id();
         match corrupt_data(injector, node, corruption, copies.next()).await {
-            Ok(what) => {
+            Ok(change) => {
                 corrupted.push(id);
-                seen.push(format!("{id}: {what}"));
+                seen.push(fact!("files-damaged", "{change}", change).of_node(id));
             }
             Err(why) => {
                 // If it was killed for this fault, the next repair has to start it.
                 if node.state(|state| state.killed) {
                     node.record_failed_start();
                 }
-                seen.push(format!("{id} was skipped: {why}"));
+                seen.push(Evidence::note(format!("{id} was skipped: {why}")));
             }
         }
     }
     if corrupted.is_empty() {
-        return at_once(super::skipped(&seen));
+        return at_once(FaultResult::skipped(&seen));
     }
     // Nodes that were already down are started as well, because the restart is part of the fault.
     let started = processes::start(injector, &corrupted).await;
     Box::pin(async move {
         let restart = match started.await {
-            Injection::Installed(evidence) => evidence.0,
-            Injection::Skipped(why) | Injection::Doubtful(why) => why,
+            FaultResult::Installed(evidence) => evidence,
+            FaultResult::Skipped(why) | FaultResult::Doubtful(why) => Evidence::note(why),
         };
         // The data is corrupted even if the node does not start with it.
-        installed(format!("{}; {restart}", seen.join("; ")))
+        FaultResult::Installed(Evidence::join(seen, "; ").and("; ", restart))
     })
 }
 
@@ -164,7 +165,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
         let Some(node) = injector.cluster.nodes.get(&id) else { continue };
         match restore_data(injector, node).await {
             Ok(true) => {
-                seen.push(format!("{id}'s data was restored"));
+                seen.push(fact!("repaired", "{node}'s data was restored", node = id));
                 restored.push(id);
             }
             Ok(false) => {}
@@ -172,7 +173,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
         }
     }
     if restored.is_empty() {
-        seen.push("no data was restored".to_owned());
+        seen.push(fact!("nothing-to-do", "no data was restored"));
     }
     processes::start_after_repair(injector, restored, seen, doubts).await
 }

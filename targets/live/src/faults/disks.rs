@@ -3,12 +3,13 @@
 //! Power cuts and disk faults need lossy disks, which must be mounted before the nodes start. Other runs have none,
 //! because every request to such a disk goes through this program.
 
-use super::{Injector, PendingResult, Watched, at_once, conclusion, installed, processes};
+use super::{Injector, PendingResult, Watched, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, was_killed};
 use agent::internal::{DiskAnswer, DiskRequest};
 use cluster::HarnessError;
-use history::{DiskFault, Injection, NodeId, Rng, Unsynced};
+use history::internal::{Evidence, FaultResult};
+use history::{DiskFault, NodeId, Rng, Unsynced, fact};
 use linux::disk::internal::DiskModel;
 use linux::disk::{DiskCounters, DiskFaults};
 use std::collections::BTreeSet;
@@ -114,7 +115,7 @@ impl LossyDisks {
 
     /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them survives.
     /// `unsynced` selects one of the two; `None` selects at random. `may_sync_all` is whether the node may call sync(2).
-    /// Returns what was lost, in words.
+    /// Returns what was lost.
     ///
     /// # Errors
     /// If the node has no lossy disk, or the underlying file system fails.
@@ -123,26 +124,38 @@ impl LossyDisks {
         node: NodeId,
         unsynced: Option<Unsynced>,
         may_sync_all: bool,
-    ) -> Result<String, String> {
+    ) -> Result<Evidence, String> {
         let (clean, seed) = {
             let mut mounted = self.mounted();
             (mounted.rng.coin(0.5), mounted.rng.bits())
         };
         let tear = unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn).then_some(seed);
-        let how = if tear.is_some() { "torn: " } else { "" };
+        let (torn, how) = (tear.is_some(), if tear.is_some() { "torn: " } else { "" });
 
         // After a failure the run must end, before the node starts with what is left.
         let answer = self.request(node, DiskRequest::CutPower(tear)).inspect_err(|_| drop(self.check()))?;
         let DiskAnswer::Cut(cut) = answer else {
-            return self.control.cut_power(node, tear).map(|lost| format!("{how}{lost}"));
+            return self
+                .control
+                .cut_power(node, tear)
+                .map(|lost| fact!("power-cut", "{how}{losses}", torn, losses = lost));
         };
 
+        let seen = fact!(
+            "power-cut",
+            "{how}{cut}",
+            torn,
+            losses = cut.losses,
+            model = cut.model,
+            files = &cut.files,
+            names = &cut.names
+        );
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {
             self.mounted().may_have_missed_syncs = true;
-            return Ok(format!("{how}{cut}; {UNSEEN_SYNCS}"));
+            return Ok(seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())));
         }
-        Ok(format!("{how}{cut}"))
+        Ok(seen)
     }
 
     /// Injects a fault into a node's lossy disk, in place of an earlier one. Returns how many requests and errors the disk has
@@ -235,17 +248,16 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     let limits = super::silence::begin(&injector.cluster, &lossy);
     set_off(injector, lossy.clone(), true).await;
     lossy.iter().for_each(|id| injector.resource_limits.thaw(*id));
-    let (killed, mut seen) =
+    let (killed, mut skipped) =
         processes::signal_nodes(&injector.cluster, &lossy, "already down", |node| node.kill());
-    seen.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
+    skipped.extend(ordinary.iter().map(|id| format!("{id} {ORDINARY}")));
     let is_spared = |id: &NodeId| killed.iter().all(|(node, _)| node.id() != *id);
     set_off(injector, lossy.iter().copied().filter(is_spared).collect(), false).await;
     if killed.is_empty() {
-        return at_once(super::skipped(&seen));
+        return at_once(FaultResult::skipped(&skipped));
     }
-    seen.extend(limits);
 
-    let mut doubts = Vec::new();
+    let (mut seen, mut doubts) = (notes([skipped, limits].concat()), Vec::new());
     for (node, process) in killed {
         let (id, pid) = (node.id(), process.pid);
         match process.wait_for_exit(EXIT_TIMEOUT).await {
@@ -258,7 +270,10 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
             }
         }
         match power_cut(injector, id, unsynced).await {
-            Ok(lost) => seen.push(format!("{id}: process {pid} was killed; {lost}")),
+            Ok(lost) => {
+                let exited = fact!("exited", "process {pid} was killed", pid = pid.as_raw());
+                seen.push(exited.and("; ", lost).of_node(id));
+            }
             Err(why) => doubts.push(format!("{id}: process {pid} was killed; {why}")),
         }
     }
@@ -276,7 +291,7 @@ async fn power_cut(
     injector: &Arc<Injector>,
     node: NodeId,
     unsynced: Option<Unsynced>,
-) -> Result<String, String> {
+) -> Result<Evidence, String> {
     let shared = Arc::clone(injector);
     let may_sync_all = injector.cluster.system.starts_other_programs();
     let cut = spawn_blocking(move || shared.lossy_disks.cut_power(node, unsynced, may_sync_all)).await;
@@ -300,14 +315,14 @@ pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: 
         }
     }
     if faulty.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
         let (mut seen, mut doubts, mut watched) = (Vec::new(), Vec::new(), Watched::default());
         for (node, before) in faulty {
             match observe_effect(&injector, node, before, &mut watched).await {
-                Some(what) => seen.push(format!("{node}'s disk: {fault}; {what} so far")),
+                Some(what) => seen.push(what.after(&format!("{node}'s disk: {fault}; ")).with("node", &node)),
                 None => doubts.push(format!(
                     "{node}'s disk: {fault}, but no request was affected within {} ms",
                     OBSERVATION_TIMEOUT.as_millis()
@@ -316,8 +331,8 @@ pub async fn set_disk_faults(injector: &Arc<Injector>, nodes: &[NodeId], fault: 
         }
         // One affected disk shows that the fault works; the other disks were just not used yet.
         match seen.is_empty() {
-            true => conclusion(skipped, doubts),
-            false => installed([seen, doubts, skipped].concat().join("; ")),
+            true => conclusion(notes(skipped), doubts),
+            false => conclusion([seen, notes(doubts), notes(skipped)].concat(), Vec::new()),
         }
     })
 }
@@ -328,7 +343,7 @@ async fn observe_effect(
     node: NodeId,
     before: DiskCounters,
     watched: &mut Watched,
-) -> Option<String> {
+) -> Option<Evidence> {
     loop {
         let shared = Arc::clone(injector);
         let now = spawn_blocking(move || shared.lossy_disks.control.disk_counters(node)).await.ok()?.ok()?;
@@ -337,8 +352,8 @@ async fn observe_effect(
         match (errors, slow) {
             (0, 0) if watched.0 >= OBSERVATION_TIMEOUT => return None,
             (0, 0) => watched.pause(Duration::from_millis(10)).await,
-            (0, slow) => return Some(format!("{slow} syncs were slow")),
-            (errors, _) => return Some(format!("{errors} requests failed")),
+            (0, count) => return Some(fact!("syncs-slow", "{count} syncs were slow so far", count)),
+            (count, _) => return Some(fact!("requests-failed", "{count} requests failed so far", count)),
         }
     }
 }
@@ -349,7 +364,7 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let shared = Arc::clone(injector);
     let disks = match spawn_blocking(move || shared.lossy_disks.repair()).await {
         Ok(disks) => disks,
-        Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
+        Err(panic) => return at_once(FaultResult::Doubtful(format!("{panic}; please report this bug"))),
     };
     let (mut repaired, mut doubts) = (Vec::new(), Vec::new());
     for (node, result) in disks {
@@ -358,10 +373,10 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
             Err(why) => doubts.push(format!("the disk of {node} could not be repaired: {why}")),
         }
     }
-    let names: Vec<String> = repaired.iter().map(NodeId::to_string).collect();
+    let names = repaired.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
     let seen = match (names.is_empty(), doubts.is_empty()) {
-        (false, _) => vec![format!("the disks of {} work again", names.join(" "))],
-        (true, true) => vec!["no disk had a fault".to_owned()],
+        (false, _) => vec![fact!("repaired", "the disks of {names} work again", nodes = &repaired)],
+        (true, true) => vec![fact!("nothing-to-do", "no disk had a fault")],
         (true, false) => Vec::new(),
     };
     let mut stopped = injector.cluster.members_where(|state| !state.runs() && !state.killed);

@@ -2,10 +2,11 @@
 //! traffic. No probe packets are sent, because a fault that only meets those has tested nothing.
 
 use super::client_links::AllLinks;
-use super::{Injector, PendingResult, Watched, at_once, installed};
+use super::{Injector, PendingResult, Watched, at_once, nothing_to_do};
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use history::{Injection, Link, LinkFault};
+use history::internal::FaultResult;
+use history::{Link, LinkFault, fact};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ const LONGEST_SETTLING_TIME: Duration = Duration::from_millis(500);
 /// Cuts these links, so that they carry nothing.
 pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
     if links.is_empty() {
-        return at_once(Injection::Skipped("the fault names no links".to_owned()));
+        return at_once(FaultResult::Skipped("the fault names no links".to_owned()));
     }
     change(
         injector,
@@ -29,11 +30,21 @@ pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
         |condition| condition.cut = true,
         Expected { effect: blocked, lasts: |condition| condition.cut },
         |seen, unit| {
-            let (all, blocked) = (seen.len(), seen.iter().copied().map(blocked));
-            match blocked.clone().filter(|blocked| *blocked > 0).count() {
-                0 => Injection::Doubtful(format!("the system sent nothing over the {all} cut links")),
-                some => installed(format!("{some} of {all} links blocked {} {unit}", blocked.sum::<u64>())),
+            let (links, counts) = (seen.len(), seen.iter().copied().map(blocked));
+            let used = counts.clone().filter(|blocked| *blocked > 0).count();
+            if used == 0 {
+                return FaultResult::Doubtful(format!("the system sent nothing over the {links} cut links"));
             }
+
+            let (blocked, unit) = (counts.sum::<u64>(), unit.to_string());
+            FaultResult::Installed(fact!(
+                "links-cut",
+                "{used} of {links} links blocked {blocked} {unit}",
+                links,
+                used,
+                blocked,
+                unit
+            ))
         },
     )
 }
@@ -41,16 +52,16 @@ pub fn cut(injector: &Arc<Injector>, links: &[Link]) -> PendingResult {
 /// Impairs these links: they delay, lose, duplicate or reorder messages as `impairment` says.
 pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -> PendingResult {
     if links.is_empty() {
-        return at_once(Injection::Skipped("the fault names no links".to_owned()));
+        return at_once(FaultResult::Skipped("the fault names no links".to_owned()));
     }
     let is_stream = AllLinks(injector).traffic_unit() == TrafficUnit::Chunks;
     if is_stream && impairment.loss + impairment.duplicate + impairment.reorder + impairment.corrupt > 0 {
         let why = "this system's streams cannot be split into messages, so none can be lost, duplicated, reordered or corrupted";
-        return at_once(Injection::Skipped(why.to_owned()));
+        return at_once(FaultResult::Skipped(why.to_owned()));
     }
     if let Some(only) = impairment.only {
         let why = format!("only --on sim can select messages of the kind {only}");
-        return at_once(Injection::Skipped(why));
+        return at_once(FaultResult::Skipped(why));
     }
     let change_it = move |condition: &mut LinkCondition| condition.impairment = impairment;
     let expected = Expected { effect: |counts| counts.affected(), lasts: is_impaired };
@@ -58,20 +69,31 @@ pub fn impair(injector: &Arc<Injector>, links: &[Link], impairment: LinkFault) -
 }
 
 /// Returns the result of an impairment, given the traffic of its links since it began.
-fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> Injection {
-    let (all, used) = (seen.len(), seen.iter().filter(|counts| counts.met > 0).count());
+fn impairment_result(seen: &[LinkCounts], unit: TrafficUnit) -> FaultResult {
+    let (links, used) = (seen.len(), seen.iter().filter(|counts| counts.met > 0).count());
     let sum = seen.iter().fold(LinkCounts::default(), |sum, counts| sum + *counts);
     let LinkCounts { met, lost, delayed, duplicated, reordered, corrupted, held, .. } = sum;
     if used == 0 {
-        return Injection::Doubtful(format!("the system sent nothing over the {all} impaired links"));
+        return FaultResult::Doubtful(format!("the system sent nothing over the {links} impaired links"));
     }
     if sum.affected() == 0 {
         let why = format!("{met} {unit} met the fault, and it affected none of them");
-        return Injection::Doubtful(why);
+        return FaultResult::Doubtful(why);
     }
-    installed(format!(
-        "of {met} {unit} on {used} of {all} links {lost} were lost, {delayed} delayed, {duplicated} duplicated, \
-         {reordered} reordered, {corrupted} corrupted, {held} held"
+    FaultResult::Installed(fact!(
+        "links-impaired",
+        "of {met} {unit} on {used} of {links} links {lost} were lost, {delayed} delayed, {duplicated} duplicated, \
+         {reordered} reordered, {corrupted} corrupted, {held} held",
+        links,
+        used,
+        met,
+        lost,
+        delayed,
+        duplicated,
+        reordered,
+        corrupted,
+        held,
+        unit = unit.to_string()
     ))
 }
 
@@ -91,7 +113,7 @@ pub fn repair_impairments(injector: &Arc<Injector>) -> PendingResult {
 /// nothing.
 fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondition)) -> PendingResult {
     if links.is_empty() {
-        return at_once(installed("no link had a fault"));
+        return nothing_to_do("no link had a fault");
     }
     change(
         injector,
@@ -99,8 +121,13 @@ fn repair(injector: &Arc<Injector>, links: &[Link], undo: impl Fn(&mut LinkCondi
         undo,
         Expected { effect: |counts| counts.passed, lasts: |_| false },
         |seen, unit| {
-            let (all, used) = (seen.len(), seen.iter().filter(|counts| counts.passed > 0).count());
-            installed(format!("{all} links were repaired, and {used} carried {unit} again"))
+            let (links, used) = (seen.len(), seen.iter().filter(|counts| counts.passed > 0).count());
+            FaultResult::Installed(fact!(
+                "repaired",
+                "{links} links were repaired, and {used} carried {unit} again",
+                links,
+                used
+            ))
         },
     )
 }
@@ -129,19 +156,19 @@ fn change(
     links: &[Link],
     change: impl Fn(&mut LinkCondition),
     expected: Expected,
-    conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> Injection + Send + 'static,
+    conclude: impl FnOnce(&[LinkCounts], TrafficUnit) -> FaultResult + Send + 'static,
 ) -> PendingResult {
     let network = AllLinks(injector);
     let changed = network.counts(links).and_then(|before| network.change(links, &change).map(|()| before));
     let before = match changed {
         Ok(before) => before,
-        Err(why) => return at_once(Injection::Doubtful(why)),
+        Err(why) => return at_once(FaultResult::Doubtful(why)),
     };
     let (injector, links) = (Arc::clone(injector), links.to_vec());
     Box::pin(async move {
         match watch(&injector, &links, &before, expected).await {
             Ok(seen) => conclude(&seen, AllLinks(&injector).traffic_unit()),
-            Err(why) => Injection::Doubtful(why),
+            Err(why) => FaultResult::Doubtful(why),
         }
     })
 }
@@ -184,13 +211,13 @@ mod tests {
     fn an_impairment_is_installed_only_if_it_affected_a_message() {
         let result = |counts| impairment_result(&[counts, LinkCounts::default()], TrafficUnit::Packets);
         let met = LinkCounts { met: 3, passed: 3, ..LinkCounts::default() };
-        let Injection::Doubtful(why) = result(met) else { panic!("all of them passed") };
+        let FaultResult::Doubtful(why) = result(met) else { panic!("all of them passed") };
         assert!(why.contains("3 packets met the fault"), "{why}");
-        let Injection::Doubtful(why) = result(LinkCounts::default()) else { panic!("there were none") };
+        let FaultResult::Doubtful(why) = result(LinkCounts::default()) else { panic!("there were none") };
         assert!(why.contains("sent nothing"), "{why}");
-        let Injection::Installed(evidence) = result(LinkCounts { lost: 1, ..met }) else {
+        let FaultResult::Installed(evidence) = result(LinkCounts { lost: 1, ..met }) else {
             panic!("one was lost")
         };
-        assert!(evidence.0.starts_with("of 3 packets on 1 of 2 links 1 were lost"), "{evidence:?}");
+        assert!(evidence.to_string().starts_with("of 3 packets on 1 of 2 links 1 were lost"), "{evidence:?}");
     }
 }

@@ -5,7 +5,8 @@ use super::{Injector, PendingResult, processes};
 use crate::cluster_state::ClusterState;
 use crate::node::{Node, TransitionKind};
 use cluster::{BoxFuture, MembershipController, MembershipInterface, MembershipStep};
-use history::{Evidence, Fault, Injection, MembershipChange, NodeId, Time};
+use history::internal::{Evidence, FaultResult};
+use history::{Fault, MembershipChange, NodeId, Time, fact};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,11 +30,11 @@ pub fn start_change(injector: &Arc<Injector>, fault: &Fault) -> PendingResult {
         let _in_progress = injector.cluster.members.in_progress.lock().await;
         let interface = match injector.cluster.system.membership_interface() {
             Ok(interface) => interface,
-            Err(why) => return Injection::Skipped(why),
+            Err(why) => return FaultResult::Skipped(why),
         };
         let Some(controller) = MembershipController::new(&fault, injector.cluster.members.size, Time::ZERO)
         else {
-            return Injection::Skipped("this fault does not change the members".to_owned());
+            return FaultResult::Skipped("this fault does not change the members".to_owned());
         };
         let mut change = ChangeInProgress {
             cluster: Arc::clone(&injector.cluster),
@@ -68,14 +69,15 @@ struct ChangeInProgress {
 
 impl ChangeInProgress {
     /// Takes the controller's steps until the change has a result, or a later change begins.
-    async fn complete(&mut self) -> Injection {
+    async fn complete(&mut self) -> FaultResult {
         loop {
             let is_known = self.read_members().await;
             if !is_known && self.is_over() {
-                return self.explain(Injection::Doubtful("the members could not be read".to_owned()));
+                return self.explain(FaultResult::Doubtful("the members could not be read".to_owned()));
             }
             if is_known && self.is_superseded() {
-                let unfinished = self.cluster.members.roster(|roster| self.controller.superseded(roster));
+                let unfinished =
+                    self.cluster.members.roster(|roster| self.controller.superseded_result(roster));
                 return self.result().unwrap_or_else(|| self.explain(unfinished));
             }
             if is_known {
@@ -120,8 +122,8 @@ impl ChangeInProgress {
     }
 
     /// Returns the result of the change; `None` while it is in progress.
-    fn result(&self) -> Option<Injection> {
-        let result = self.cluster.members.roster(|roster| self.controller.result(roster, self.now()));
+    fn result(&self) -> Option<FaultResult> {
+        let result = self.cluster.members.roster(|roster| self.controller.fault_result(roster, self.now()));
         result.map(|result| self.explain(result))
     }
 
@@ -238,7 +240,7 @@ impl ChangeInProgress {
             match timeout(POLL_INTERVAL, &mut serving).await {
                 Err(_) => {}
                 Ok(result) => {
-                    if let Ok(Injection::Doubtful(why)) = result {
+                    if let Ok(FaultResult::Doubtful(why)) = result {
                         self.problem = Some(why);
                     }
                     return;
@@ -249,7 +251,7 @@ impl ChangeInProgress {
 
     async fn stop(&mut self, node: NodeId) {
         let result = processes::kill(&self.injector, &[node]).await;
-        tracing::debug!("stopped {node}, which has left: {result}");
+        tracing::debug!("stopped {node}, which has left: {result:?}");
     }
 
     /// Returns the nodes in this transition with a process that exited on its own. Those that a fault has killed stay down until
@@ -295,16 +297,19 @@ impl ChangeInProgress {
     }
 
     /// Adds to the result of the change which nodes had to be started again and, if it is not complete, the last problem.
-    fn explain(&self, result: Injection) -> Injection {
+    fn explain(&self, result: FaultResult) -> FaultResult {
         let restarts = self.restarts.iter();
-        let restarts =
-            restarts.map(|(node, how)| format!("; {node} was started again, because it exited: {how}"));
-        let restarts: String = restarts.collect();
+        let restarts = restarts
+            .map(|(node, how)| fact!("started", "{node} was started again, because it exited: {how}", node));
+
         match result {
-            Injection::Installed(Evidence(seen)) => Injection::Installed(Evidence(seen + &restarts)),
-            Injection::Doubtful(why) => {
+            FaultResult::Installed(seen) => {
+                FaultResult::Installed(Evidence::join([seen].into_iter().chain(restarts), "; "))
+            }
+            FaultResult::Doubtful(why) => {
+                let restarts: String = restarts.map(|restart| format!("; {restart}")).collect();
                 let problem = self.problem.as_ref().map(|problem| format!("; last problem: {problem}"));
-                Injection::Doubtful(why + &restarts + &problem.unwrap_or_default())
+                FaultResult::Doubtful(why + &restarts + &problem.unwrap_or_default())
             }
             skipped => skipped,
         }

@@ -22,9 +22,9 @@ pub(crate) mod thread_delays;
 pub use injector::Injector;
 
 use crate::platform::Platform;
-use cluster::ClusterEvent;
-use history::internal::{Fault, Kind, OpenFault};
-use history::{Evidence, Fault as Basic, FaultKind, Injection};
+use cluster::internal::Reported;
+use history::internal::{Evidence, Fault, FaultResult, Kind, OpenFault};
+use history::{Fault as Basic, FaultKind};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ use tokio::time::sleep;
 
 /// The result of injecting or repairing a fault, as a future that waits until the effect was observed. Apart from membership
 /// changes, the fault is already injected or repaired when a function returns this.
-type PendingResult = Pin<Box<dyn Future<Output = Injection> + Send>>;
+type PendingResult = Pin<Box<dyn Future<Output = FaultResult> + Send>>;
 
 /// How faults of a kind are injected that histories record as open data. The kind is described in the crate `nemesis`.
 pub struct Mechanism {
@@ -58,7 +58,7 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
         tokio::spawn(async move {
             let result = observation.await;
             // If the receiver is gone, the run is over.
-            let _over = events.send(ClusterEvent::Injected { fault: fault.into(), result });
+            let _over = events.send(Reported::injected(fault.into(), result));
         });
     }
 }
@@ -77,7 +77,7 @@ async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
         (Fault::Repair(Kind::Own(name)), _) => own::apply(injector, name, None),
         (Fault::Open(fault), Some(mechanism)) => (mechanism.inject)(injector, fault),
         (Fault::Repair(_), Some(mechanism)) => (mechanism.repair)(injector),
-        (_, None) => at_once(Injection::Skipped(format!("real nodes have no fault {kind}"))),
+        (_, None) => at_once(FaultResult::Skipped(format!("real nodes have no fault {kind}"))),
     }
 }
 
@@ -106,12 +106,12 @@ async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResul
         FaultKind::Packets => links::repair_impairments(injector),
         FaultKind::Kill | FaultKind::Crash => {
             match &injector.cluster.members_where(|state| state.killed || state.start_failed)[..] {
-                [] => at_once(installed("no node was down because of a fault")),
+                [] => nothing_to_do("no node was down because of a fault"),
                 killed => processes::start(injector, killed).await,
             }
         }
         FaultKind::Pause => match &injector.cluster.members_where(|state| state.paused)[..] {
-            [] => at_once(installed("no node was paused")),
+            [] => nothing_to_do("no node was paused"),
             paused => processes::resume(injector, paused).await,
         },
         FaultKind::Clock => clocks::repair(injector).await,
@@ -128,8 +128,8 @@ pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     let mut left = Vec::new();
     for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock, FaultKind::Kill] {
         match repair_basic(injector, kind).await.await {
-            Injection::Doubtful(why) => left.push(why),
-            Injection::Installed(_) | Injection::Skipped(_) => {}
+            FaultResult::Doubtful(why) => left.push(why),
+            FaultResult::Installed(_) | FaultResult::Skipped(_) => {}
         }
     }
     left
@@ -147,25 +147,21 @@ impl Watched {
     }
 }
 
-fn installed(evidence: impl Into<String>) -> Injection {
-    Injection::Installed(Evidence(evidence.into()))
-}
-
-/// Returns the result of a fault that affected no node, with a reason for each node that the fault names.
-fn skipped(reasons: &[String]) -> Injection {
-    let names_none = || "the fault names no nodes".to_owned();
-    Injection::Skipped(if reasons.is_empty() { names_none() } else { reasons.join(", ") })
-}
-
-fn at_once(result: Injection) -> PendingResult {
+fn at_once(result: FaultResult) -> PendingResult {
     Box::pin(std::future::ready(result))
 }
 
+/// Returns the result of a repair that has found nothing to undo.
+fn nothing_to_do(why: &str) -> PendingResult {
+    at_once(FaultResult::Installed(Evidence::of("nothing-to-do", why.to_owned())))
+}
+
 /// Returns the result of a fault: installed with the evidence `seen`, or doubtful if there are any `doubts`.
-fn conclusion(seen: Vec<String>, doubts: Vec<String>) -> Injection {
-    if doubts.is_empty() {
-        installed(seen.join("; "))
-    } else {
-        Injection::Doubtful([doubts, seen].concat().join("; "))
-    }
+fn conclusion(seen: Vec<Evidence>, doubts: Vec<String>) -> FaultResult {
+    FaultResult::conclude(seen, doubts, "; ")
+}
+
+/// Makes the reasons why nodes were left out a part of the evidence.
+fn notes(reasons: Vec<String>) -> Vec<Evidence> {
+    reasons.into_iter().map(Evidence::note).collect()
 }

@@ -1,10 +1,11 @@
 //! Faults that the user has defined: commands, rolling restarts, and restores from a backup. One counts as installed when all its
 //! steps have succeeded.
 
-use super::{Injector, PendingResult, at_once, installed, processes};
+use super::{Injector, PendingResult, at_once, processes};
 use crate::node::ProcessState;
 use cluster::{OwnRestart, OwnStep};
-use history::{Injection, NodeId};
+use history::internal::{Evidence, FaultResult};
+use history::{NodeId, fact};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
@@ -27,7 +28,7 @@ fn state(injector: &Injector) -> MutexGuard<'_, OwnFaults> {
 /// Injects a fault on some nodes, or without them repairs it. That may take long, so faults of other kinds do not wait for it.
 pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>) -> PendingResult {
     if nodes.is_some() && !state(injector).pending.insert(name.clone()) {
-        return at_once(Injection::Skipped(format!("the last {name} is still in progress")));
+        return at_once(FaultResult::Skipped(format!("the last {name} is still in progress")));
     }
 
     let (injector, (turn, done)) = (Arc::clone(injector), oneshot::channel());
@@ -48,9 +49,11 @@ pub fn apply(injector: &Arc<Injector>, name: String, nodes: Option<Vec<NodeId>>)
             }
         };
         match seen {
-            Ok(seen) if seen.is_empty() => installed("there was nothing to do"),
-            Ok(seen) => installed(seen.join("; ")),
-            Err(why) => Injection::Doubtful(why),
+            Ok(seen) if seen.is_empty() => {
+                FaultResult::Installed(fact!("nothing-to-do", "there was nothing to do"))
+            }
+            Ok(seen) => FaultResult::Installed(Evidence::join(seen, "; ")),
+            Err(why) => FaultResult::Doubtful(why),
         }
     })
 }
@@ -72,7 +75,7 @@ pub async fn repair_all(injector: Arc<Injector>) {
 }
 
 /// Repairs a fault on all its nodes, even if that fails on one. The next repair tries those again.
-async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<String>, String> {
+async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<Evidence>, String> {
     let nodes = state(injector).affected.get(name).cloned().unwrap_or_default();
     let (mut seen, mut errors) = (Vec::new(), Vec::new());
     for node in nodes {
@@ -87,7 +90,7 @@ async fn repair_nodes(injector: &Injector, name: &str) -> Result<Vec<String>, St
     if errors.is_empty() { Ok(seen) } else { Err(errors.join("; ")) }
 }
 
-async fn inject(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
+async fn inject(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<Evidence>, String> {
     // On all nodes first, because the injection on one may show on the others.
     let _optional = steps(injector, name, OwnStep::Baseline, nodes).await;
 
@@ -107,7 +110,7 @@ async fn inject(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Resul
 }
 
 /// Stops these nodes, and starts them as the fault says.
-async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<String>, String> {
+async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<Evidence>, String> {
     let healthy = injector.cluster.members_where(|state: &ProcessState| state.runs() && !state.paused);
     // Otherwise this would end another fault.
     if let Some(node) = nodes.iter().find(|node| !healthy.contains(node)) {
@@ -120,8 +123,8 @@ async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Resu
             .await;
     let changed = steps(injector, name, OwnStep::Reconfigure, nodes).await;
     match processes::start(injector, nodes).await.await {
-        Injection::Installed(started) => Ok([changed?, vec![started.0]].concat()),
-        Injection::Skipped(why) | Injection::Doubtful(why) => Err(why),
+        FaultResult::Installed(started) => Ok([changed?, vec![started]].concat()),
+        FaultResult::Skipped(why) | FaultResult::Doubtful(why) => Err(why),
     }
 }
 
@@ -131,16 +134,16 @@ async fn steps(
     name: &str,
     step: OwnStep,
     nodes: &[NodeId],
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<Evidence>, String> {
     let mut seen = Vec::new();
     for node in nodes {
-        let shown = injector
+        let output = injector
             .cluster
             .system
             .own_step(name, step, *node)
             .await
             .map_err(|why| format!("{node}: {why}"))?;
-        seen.extend((!shown.is_empty()).then(|| format!("{node}: {shown}")));
+        seen.extend((!output.is_empty()).then(|| fact!("printed", "{node}: {output}", node, output)));
     }
     Ok(seen)
 }

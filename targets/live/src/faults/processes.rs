@@ -2,12 +2,15 @@
 //! exit or state of the process.
 
 use super::client_links::AllLinks;
-use super::{Injector, PendingResult, at_once, clocks, conclusion, resource_limits, silence};
+use super::{Injector, PendingResult, at_once, clocks, conclusion, notes, resource_limits, silence};
 use crate::cluster_state::ClusterState;
 use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, exited_on_sigterm, was_killed};
-use history::{Injection, NodeId};
+use history::internal::{Evidence, FaultResult};
+use history::{NodeId, fact};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -28,14 +31,16 @@ pub fn kill(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     nodes.iter().for_each(|id| injector.resource_limits.thaw(*id));
     let (signalled, skipped) = signal_nodes(&injector.cluster, nodes, "already down", |node| node.kill());
     if signalled.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
     Box::pin(async move {
-        let (mut seen, mut doubts) = (skipped, Vec::new());
+        let (mut seen, mut doubts) = (notes(skipped), Vec::new());
         for (node, process) in signalled {
             let subject = format!("{}, process {},", node.id(), process.pid);
-            match process.wait_for_exit(EXIT_TIMEOUT).await {
-                Some(end) if was_killed(end) => seen.push(format!("{subject} exited: {end}")),
+            match process.clone().wait_for_exit(EXIT_TIMEOUT).await {
+                Some(end) if was_killed(end) => {
+                    seen.push(exit(&node, &process, end, format!("{subject} exited: {end}")))
+                }
                 Some(end) => doubts.push(format!("{subject} exited before it was killed: {end}")),
                 None => doubts.push(format!("{subject} did not exit within {} s", EXIT_TIMEOUT.as_secs())),
             }
@@ -51,11 +56,11 @@ pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let (signalled, skipped) =
         signal_nodes(&injector.cluster, nodes, "paused or already down", |node| node.terminate());
     if signalled.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
     let (sent, hosts) = (Instant::now(), Arc::clone(&injector.cluster.hosts));
     Box::pin(async move {
-        let (mut seen, mut doubts) = (skipped, Vec::new());
+        let (mut seen, mut doubts) = (notes(skipped), Vec::new());
         for (node, process) in signalled {
             let subject = format!("{}, process {},", node.id(), process.pid);
             let (signal, patience) =
@@ -63,10 +68,9 @@ pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
             let end = process.clone().wait_for_exit(patience.saturating_sub(sent.elapsed())).await;
             match end {
                 Some(end) if exited_on_sigterm(end) || end.code() == Some(128 + signal as i32) => {
-                    seen.push(format!(
-                        "{subject} exited within {} ms after {signal}: {end}",
-                        sent.elapsed().as_millis()
-                    ));
+                    let after_ms = sent.elapsed().as_millis();
+                    let text = format!("{subject} exited within {after_ms} ms after {signal}: {end}");
+                    seen.push(exit(&node, &process, end, text).with("after_ms", &after_ms));
                 }
                 Some(end) => doubts.push(format!("{subject} did not exit properly after {signal}: {end}")),
                 None => {
@@ -82,6 +86,12 @@ pub fn terminate(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
         }
         conclusion(seen, doubts)
     })
+}
+
+/// Returns the evidence that the process of a node has ended with this status.
+fn exit(node: &Node, process: &NodeProcess, end: ExitStatus, text: String) -> Evidence {
+    let exited = Evidence::of("exited", text).with("node", &node.id()).with("pid", &process.pid.as_raw());
+    exited.with("status", &end.code()).with("signal", &end.signal())
 }
 
 /// Starts those of these nodes that are down, and applies their clock faults and resource limits again. The result is known
@@ -106,16 +116,23 @@ pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
         }
     }
     if started.is_empty() && doubts.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
-        let mut seen = skipped;
+        let mut seen = notes(skipped);
         for (node, pid, mut clock_fault) in started {
             match node.wait_until_serving(pid, injector.cluster.system.start_timeout()).await {
                 Ok(status) => {
                     injector.data_corruption.record_serving(node.id());
-                    seen.push(format!("{}, process {pid}, serves in term {}", node.id(), status.term));
+                    let (node, pid, term) = (node.id(), pid.as_raw(), status.term);
+                    seen.push(fact!(
+                        "started",
+                        "{node}, process {pid}, serves in term {term}",
+                        node,
+                        pid,
+                        term
+                    ));
                 }
                 Err(why) => {
                     doubts.push(format!("{}: {why}", node.id()));
@@ -179,7 +196,7 @@ async fn wait_for_late_start(injector: Arc<Injector>, node: Arc<Node>, pid: Pid)
 pub async fn start_after_repair(
     injector: &Arc<Injector>,
     mut nodes: Vec<NodeId>,
-    mut seen: Vec<String>,
+    mut seen: Vec<Evidence>,
     mut doubts: Vec<String>,
 ) -> PendingResult {
     let mut not_started = injector.cluster.members_where(|state| state.start_failed);
@@ -191,9 +208,9 @@ pub async fn start_after_repair(
     let started = start(injector, &nodes).await;
     Box::pin(async move {
         match started.await {
-            Injection::Installed(evidence) => seen.push(evidence.0),
-            Injection::Skipped(why) => seen.push(why),
-            Injection::Doubtful(why) => doubts.push(why),
+            FaultResult::Installed(evidence) => seen.push(evidence),
+            FaultResult::Skipped(why) => seen.push(Evidence::note(why)),
+            FaultResult::Doubtful(why) => doubts.push(why),
         }
         conclusion(seen, doubts)
     })
@@ -228,20 +245,25 @@ fn check_stopped(
     turn: OwnedMutexGuard<()>,
 ) -> PendingResult {
     if signalled.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
     Box::pin(async move {
-        let (mut seen, mut doubts, deadline) = (skipped, Vec::new(), Instant::now() + SIGNAL_TIMEOUT);
+        let (mut seen, mut doubts, deadline) = (notes(skipped), Vec::new(), Instant::now() + SIGNAL_TIMEOUT);
         for (node, NodeProcess { pid, .. }) in signalled {
             let mut is_stopped = node.is_stopped(pid).await;
             while is_stopped == Some(!stopped) && Instant::now() < deadline {
                 sleep(Duration::from_millis(2)).await;
                 is_stopped = node.is_stopped(pid).await;
             }
+
             let id = node.id();
+            let of_process = |state: Evidence| state.with("node", &id).with("pid", &pid.as_raw());
             match is_stopped {
-                Some(true) => seen.push(format!("every thread of {id}, process {pid}, is stopped (state T)")),
-                Some(false) => seen.push(format!("{id}, process {pid}, is running")),
+                Some(true) => seen.push(of_process(fact!(
+                    "paused",
+                    "every thread of {id}, process {pid}, is stopped (state T)"
+                ))),
+                Some(false) => seen.push(of_process(fact!("resumed", "{id}, process {pid}, is running"))),
                 None => doubts.push(format!("{id}, process {pid}, has exited")),
             }
             if is_stopped == Some(!stopped) {
@@ -310,7 +332,7 @@ mod tests {
         node.kill().unwrap();
         runtime.block_on(node.wait_until_down(EXIT_TIMEOUT)).unwrap();
         node.join_thread();
-        assert!(matches!(started, Injection::Doubtful(_)), "{started:?}");
+        assert!(matches!(started, FaultResult::Doubtful(_)), "{started:?}");
         assert!(served.is_ok(), "it was never contacted again");
     }
 }

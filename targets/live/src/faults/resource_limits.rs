@@ -1,10 +1,11 @@
 //! Resource limits. A limit counts as installed when the kernel's statistics show that the node reached it.
 
-use super::{Injector, PendingResult, at_once, conclusion, installed, processes};
+use super::{Injector, PendingResult, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::Node;
 use crate::run_id::RunId;
-use history::{Injection, NodeId, Pressure};
+use history::internal::{Evidence, FaultResult};
+use history::{NodeId, Pressure, fact};
 use linux::cgroup::{self, CgroupStats, Limit};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -138,12 +139,12 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
         }
     }
     if limited.is_empty() {
-        return at_once(super::skipped(&skipped));
+        return at_once(FaultResult::skipped(&skipped));
     }
     let injector = Arc::clone(injector);
     Box::pin(async move {
         let (mut seen, mut unaffected, deadline) =
-            (skipped, Vec::new(), Instant::now() + OBSERVATION_TIMEOUT);
+            (notes(skipped), Vec::new(), Instant::now() + OBSERVATION_TIMEOUT);
         let count = seen.len();
         for (id, before) in limited {
             match observe_effect(&injector, id, pressure, before, deadline).await {
@@ -155,7 +156,7 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
         if seen.len() == count {
             conclusion(seen, unaffected)
         } else {
-            installed([seen, unaffected].concat().join("; "))
+            conclusion([seen, notes(unaffected)].concat(), Vec::new())
         }
     })
 }
@@ -165,10 +166,10 @@ pub async fn limit_nodes(injector: &Arc<Injector>, nodes: &[NodeId], pressure: P
 ///
 /// # Errors
 /// If the limit cannot be set: a text that says so, for the result of the start.
-pub async fn reapply(injector: &Arc<Injector>, node: &Arc<Node>) -> Option<Result<String, String>> {
+pub async fn reapply(injector: &Arc<Injector>, node: &Arc<Node>) -> Option<Result<Evidence, String>> {
     let pressure = injector.resource_limits.of(node.id())?;
     let limited = limit_node(injector, node, pressure).await;
-    Some(limited.map(|_| format!("{} is limited again: {pressure}", node.id())))
+    Some(limited.map(|_| fact!("limited", "{node} is limited again: {pressure}", node = node.id())))
 }
 
 async fn limit_node(
@@ -193,7 +194,7 @@ async fn observe_effect(
     pressure: Pressure,
     before: CgroupStats,
     deadline: Instant,
-) -> Result<String, String> {
+) -> Result<Evidence, String> {
     loop {
         let now = match injector.resource_limits.stats(node) {
             Some(Ok(now)) => now,
@@ -203,19 +204,31 @@ async fn observe_effect(
             None => return Err(format!("the limit of {node} was removed before it had an effect")),
         };
         // If another fault has changed the limit in the meantime, the kernel's counters may have restarted.
-        let waited = now.throttled.saturating_sub(before.throttled);
+        let periods = now.throttled.saturating_sub(before.throttled);
         let failed = now.failures.saturating_sub(before.failures);
         match pressure {
-            Pressure::Cpu { .. } if waited > 0 => {
-                return Ok(format!("{node} gets {pressure}, and was throttled in {waited} periods so far"));
-            }
-            Pressure::Memory { .. } if failed > 0 => {
-                let (usage, most) = (now.usage >> 10, now.most >> 10);
-                return Ok(format!(
-                    "{node} uses {usage} of {most} KiB, and failed to get more {failed} times so far"
+            Pressure::Cpu { .. } if periods > 0 => {
+                return Ok(fact!(
+                    "throttled",
+                    "{node} gets {pressure}, and was throttled in {periods} periods so far",
+                    node,
+                    periods
                 ));
             }
-            Pressure::Freeze if now.frozen => return Ok(format!("{node}'s control group is frozen")),
+            Pressure::Memory { .. } if failed > 0 => {
+                let (used_kib, limit_kib) = (now.usage >> 10, now.most >> 10);
+                return Ok(fact!(
+                    "out-of-memory",
+                    "{node} uses {used_kib} of {limit_kib} KiB, and failed to get more {failed} times so far",
+                    node,
+                    used_kib,
+                    limit_kib,
+                    failed
+                ));
+            }
+            Pressure::Freeze if now.frozen => {
+                return Ok(fact!("frozen", "{node}'s control group is frozen", node));
+            }
             _ => {}
         }
         if Instant::now() >= deadline {
@@ -234,15 +247,15 @@ pub async fn repair(injector: &Arc<Injector>) -> PendingResult {
     let shared = Arc::clone(injector);
     let limited = match spawn_blocking(move || shared.resource_limits.remove_all()).await {
         Ok(limited) => limited,
-        Err(panic) => return at_once(Injection::Doubtful(format!("{panic}; please report this bug"))),
+        Err(panic) => return at_once(FaultResult::Doubtful(format!("{panic}; please report this bug"))),
     };
     let (mut seen, mut doubts, mut killed_by_limit) = (Vec::new(), Vec::new(), Vec::new());
     if limited.is_empty() {
-        seen.push("no node had a resource limit".to_owned());
+        seen.push(fact!("nothing-to-do", "no node had a resource limit"));
     }
     for (node, pressure, released) in limited {
         match released {
-            Ok(()) => seen.push(format!("{node} has no resource limit any more")),
+            Ok(()) => seen.push(fact!("repaired", "{node} has no resource limit any more", node)),
             Err(why) => doubts.push(format!("{node}: {why}")),
         }
         if matches!(pressure, Pressure::Memory { .. }) {

@@ -1,0 +1,61 @@
+//! Records the evidence of faults as data, in `evidence.jsonl`.
+//!
+//! The history has the same evidence as sentences. No checker reads this file, and it does not affect the digest.
+
+use history::internal::{Fact, Fault};
+use serde::Serialize;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+/// The name of the file in the run directory.
+pub const FILE: &str = "evidence.jsonl";
+
+/// A line of the file.
+#[derive(Serialize)]
+struct Line<'a> {
+    /// The index of the event that has the result.
+    index: u64,
+    kind: &'a str,
+    repair: bool,
+    facts: &'a [Fact],
+}
+
+/// Writes `evidence.jsonl`. The file is created with its first line.
+pub struct EvidenceWriter {
+    path: PathBuf,
+    file: Option<File>,
+    has_failed: bool,
+}
+
+impl EvidenceWriter {
+    /// Creates a writer for the run in the directory `run`.
+    pub fn of(run: &Path) -> EvidenceWriter {
+        EvidenceWriter { path: run.join(FILE), file: None, has_failed: false }
+    }
+
+    /// Records what shows the effect of a fault or a repair, whose result is the event `index`.
+    pub fn record(&mut self, index: u64, fault: &Fault, facts: &[Fact]) {
+        if facts.is_empty() || self.has_failed {
+            return;
+        }
+
+        // An error must not end the run: a repair may be waiting, and the verdict does not need this file.
+        let kind = fault.kind();
+        if let Err(error) = self.write(&Line { index, kind: kind.name(), repair: fault.is_repair(), facts }) {
+            tracing::warn!("{} is incomplete: {error}", self.path.display());
+            self.has_failed = true;
+        }
+    }
+
+    fn write(&mut self, line: &Line<'_>) -> io::Result<()> {
+        let mut bytes = serde_json::to_vec(line)?;
+        bytes.push(b'\n');
+
+        let file = match &mut self.file {
+            Some(file) => file,
+            none => none.insert(File::create(&self.path)?),
+        };
+        file.write_all(&bytes)
+    }
+}
