@@ -8,6 +8,8 @@ pub mod clocks {
     pub use crate::store::clocks::*;
 }
 
+mod fault_attempt;
+
 pub mod fault_results {
     pub use crate::check::fault_results::*;
 }

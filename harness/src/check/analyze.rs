@@ -52,6 +52,7 @@ pub struct Analysis {
     /// For each kind, how many faults were installed, skipped (not injected) and doubtful (may have taken effect).
     pub fault_counts: BTreeMap<FaultKind, FaultCounts>,
     /// Every fault of the history, with its result and the evidence.
+    #[serde(serialize_with = "fault_results::serialize_with_names")]
     pub faults: Vec<FaultAttempt>,
     /// The number of operations, the durations and the latencies of the run.
     pub numbers: Statistics,

@@ -2,7 +2,7 @@
 
 use checkers::{FaultSpan, fault_spans};
 use history::{Event, FaultKind, History, Injection, NodeId, Time, TimedEvent};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 
 /// A requested fault and its result, as in `verdict.json`.
@@ -71,16 +71,21 @@ pub(crate) fn counts_by_label(attempts: &[FaultAttempt]) -> Vec<(&str, FaultCoun
     labelled.into_iter().map(|((kind, label), attempts)| (label, counts(&attempts)[&kind])).collect()
 }
 
-impl FaultAttempt {
-    /// Returns [`history::Fault::label`], with which the words of such a fault begin: this struct can get no further field.
-    pub(crate) fn label(&self) -> &str {
-        self.fault
-            .split([' ', ':'])
-            .next()
-            .filter(|_| self.kind == FaultKind::Damage)
-            .unwrap_or(self.kind.name())
+/// Serialises attempts as `verdict.json` has them: each with the `name` that its fault has in `--nemesis`.
+pub(super) fn serialize_with_names<S: Serializer>(
+    attempts: &[FaultAttempt],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct Named<'a> {
+        #[serde(flatten)]
+        attempt: &'a FaultAttempt,
+        name: &'a str,
     }
+    serializer.collect_seq(attempts.iter().map(|attempt| Named { attempt, name: attempt.label() }))
+}
 
+impl FaultAttempt {
     /// Returns `None` if the history has no result for the fault.
     fn of(span: &FaultSpan<'_>, entries: &[TimedEvent]) -> Option<FaultAttempt> {
         let (index, result) = span.result?;

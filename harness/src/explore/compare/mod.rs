@@ -8,6 +8,7 @@ mod recorded_options;
 pub mod table;
 
 use super::{Conclusion, Listener};
+use crate::check::fault_results::counts_by_label;
 use crate::run::{Executor, RunResult};
 use crate::spec::TestSpec;
 use crate::store::run_directory::TestFile;
@@ -173,8 +174,8 @@ impl SystemMeasurement {
         for (metric, value) in measure(result) {
             self.values.entry(metric).or_default().push(value);
         }
-        for (kind, counts) in &result.analysis.fault_counts {
-            *self.faults.entry(kind.to_string()).or_default() += counts.installed;
+        for (kind, counts) in counts_by_label(&result.analysis.faults) {
+            *self.faults.entry(kind.to_owned()).or_default() += counts.installed;
         }
         for (reason, count) in count_failures(&result.history) {
             *self.reasons.entry(reason).or_default() += count;
