@@ -350,30 +350,6 @@ fn shortened(text: &str) -> String {
     if short.len() < text.len() { short + "…" } else { short }
 }
 
-impl Description {
-    /// Returns the new value of a setting. If it is a boolean that a condition tests, it must stay one: every word would be true.
-    pub(crate) fn for_condition(
-        &self,
-        key: &str,
-        value: serde_json::Value,
-    ) -> Result<serde_json::Value, String> {
-        let is_tested = ["if", "not", "and", "or"]
-            .iter()
-            .any(|word| self.source.contains(&format!("{word} settings.{key}")));
-        match value
-            .as_str()
-            .filter(|_| is_tested && self.settings.get(key).is_some_and(|old| old.is_boolean()))
-        {
-            Some(word) => word
-                .to_ascii_lowercase()
-                .parse::<bool>()
-                .map(Into::into)
-                .map_err(|_| "use true or false".to_owned()),
-            None => Ok(value),
-        }
-    }
-}
-
 impl Variables {
     /// Checks that a process can be started, and its texts with these values.
     pub(crate) fn check(&self, process: &Process) -> Result<(), String> {

@@ -3,6 +3,7 @@
 //!
 //! A new key is a field of [`Description`] or of one of its sections, and its check in `validate.rs`.
 
+mod conditions;
 mod node_program;
 mod parse;
 pub(crate) mod sections;
@@ -88,6 +89,9 @@ pub struct Description {
     /// The keys and sections at the top level that the text has. The others have their defaults.
     #[serde(skip)]
     pub(crate) written: BTreeSet<String>,
+    /// The settings that its templates use as conditions.
+    #[serde(skip)]
+    pub(crate) tested_settings: BTreeSet<String>,
     /// What follows from the other fields for each node.
     #[serde(skip)]
     pub(crate) application: Application,

@@ -1,6 +1,7 @@
 //! From the text of a definition to its description.
 
 use super::Description;
+use super::conditions::tested_settings;
 use super::sections::Process;
 use crate::shipped::SHIPPED_DEFINITIONS;
 use cluster::HarnessError;
@@ -117,6 +118,7 @@ impl Description {
             let part = shipped_part(name)?;
             self.processes.extend(part.processes.into_iter().map(|used| used.placed_like(&process)));
             self.cluster.start_seconds = self.cluster.start_seconds.max(part.cluster.start_seconds);
+            self.tested_settings.extend(part.tested_settings);
             for (name, default) in part.settings {
                 self.settings.entry(name).or_insert(default);
             }
@@ -129,6 +131,8 @@ impl Description {
 fn deserialize(text: &str) -> Result<Description, String> {
     let mut table = DeTable::parse(text).map_err(|error| error.to_string())?;
     let written = table.get_ref().keys().map(|key| key.get_ref().to_string()).collect();
+    let tested_settings =
+        table.get_ref().values().flat_map(|value| tested_settings(value.get_ref())).collect();
 
     if let Some(DeValue::Array(processes)) = table.get_mut().get_mut("process").map(Spanned::get_mut) {
         for process in processes.iter_mut() {
@@ -142,7 +146,7 @@ fn deserialize(text: &str) -> Result<Description, String> {
         error.set_input(Some(text));
         error.to_string()
     })?;
-    Ok(Description { source: text.to_owned(), written, ..description })
+    Ok(Description { source: text.to_owned(), written, tested_settings, ..description })
 }
 
 /// Gives a process with `use` the `name` that all processes need, after checking that it says only where and when it runs.
