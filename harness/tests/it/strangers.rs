@@ -129,6 +129,30 @@ fn only_own_and_trusted_sweeps_are_resumed() {
 }
 
 #[test]
+fn the_links_of_a_downloaded_sweep_are_not_followed() {
+    let project = Project::new();
+    let ended = project.run("sweep raft --seeds 1 --no-swarm -- --on sim --time-limit 2s --nemesis none");
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    project.shell("mkdir -p mine/1; echo kept > mine/1/file");
+
+    for (name, target) in
+        [("runs", "mine"), ("results.jsonl", "mine/1/file"), ("smallest/raft-register", "mine")]
+    {
+        project.shell(&format!(
+            "rm -rf copy; mkdir -p copy/smallest; cp store/sweep-*/sweep.json copy; ln -s \"$PWD/{target}\" copy/{name}"
+        ));
+
+        let ended = project.run("sweep --resume copy");
+        project.shell("test \"$(cat mine/1/file)\" = kept");
+        assert!(
+            ended.code == Some(254) && ended.err.contains(&format!("{name} is a link")),
+            "{}",
+            ended.transcript()
+        );
+    }
+}
+
+#[test]
 fn a_system_that_does_not_start_is_reported_to_ci_as_text_and_can_be_deleted() {
     let project = Project::new();
     let ended = project.run(TEST);

@@ -1,5 +1,6 @@
 //! The directory of a sweep, with its plan.
 
+use super::kept_runs::SMALLEST;
 use super::plan::{self, SweepPlan};
 use crate::recorded::trust::{self, Consent};
 use crate::spec::passwords;
@@ -51,16 +52,45 @@ fn create_at(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, H
 /// If it cannot be read, or is not trusted.
 pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Result<SweepPlan, HarnessError> {
     let plan = read_plan(sweep)?;
-    let read = |name| fs::read_to_string(sweep.join(name)).unwrap_or_default();
-    if read(SEAL) == seal(sweep, &read(PLAN)) {
+    if is_own(sweep) {
         return Ok(plan);
     }
+    refuse_foreign_links(sweep)?;
 
     let combinations: BTreeSet<Vec<String>> = plan.combinations().collect();
     let tests = combinations.iter().map(|words| plan::spec(&passwords::replace(words), syntax));
     let tests = tests.collect::<Result<Vec<_>, _>>()?;
     trust::confirm(&format!("continue the sweep in {}", sweep.display()), &tests, sweep, consent)?;
     Ok(plan)
+}
+
+/// Returns whether the sweep was created in this directory.
+fn is_own(sweep: &Path) -> bool {
+    let read = |name| fs::read_to_string(sweep.join(name)).unwrap_or_default();
+    read(SEAL) == seal(sweep, &read(PLAN))
+}
+
+/// Checks that what is written and deleted in a sweep from elsewhere stays in its directory.
+///
+/// # Errors
+/// If it has a link that Tribunal would follow.
+pub fn refuse_foreign_links(sweep: &Path) -> Result<(), HarnessError> {
+    // A store has a link `latest`, which is replaced but never followed.
+    let is_followed = |path: &PathBuf| path.is_symlink() && !path.ends_with("latest");
+    let folders = [sweep.to_owned(), sweep.join(SMALLEST)];
+    let entries = folders.into_iter().flat_map(fs::read_dir).flatten().flatten();
+
+    match entries.map(|entry| entry.path()).find(is_followed) {
+        Some(link) if !is_own(sweep) => {
+            let why = format!(
+                "it was created elsewhere, and {} is a link, which may lead to your own files",
+                link.display()
+            );
+            Err(HarnessError::new(format!("use the sweep in {}", sweep.display()), why)
+                .advise("Remove the link."))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Reads the plan of the sweep in this directory.

@@ -1,6 +1,6 @@
 //! The runs that sweeps have kept: those of tests that were not valid, and the smallest one with each anomaly.
 
-use super::directory::read_plan;
+use super::directory::{read_plan, refuse_foreign_links};
 use crate::store::runs::{self, ListedRun};
 use cluster::HarnessError;
 use std::path::{Path, PathBuf};
@@ -34,6 +34,8 @@ pub fn sweeps(store: &Path) -> Result<Vec<PathBuf>, HarnessError> {
 /// If it is not the directory of a sweep, or cannot be read.
 pub fn of_sweep(sweep: &Path) -> Result<Vec<ListedRun>, HarnessError> {
     read_plan(sweep)?;
+    refuse_foreign_links(sweep)?;
+
     let mut stores = runs::directories(&sweep.join(TESTS))?;
     stores.push(sweep.join(SMALLEST));
     let mut kept = Vec::new();
