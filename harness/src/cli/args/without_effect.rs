@@ -2,6 +2,7 @@
 
 use super::targets::{InfrastructureArgs, MisplacedOption};
 use super::{DEFAULT_RATE, REMOTE_DIR, SSH_PASSWORD_VARIABLE, SshArgs, TargetName, TestArgs};
+use crate::backends::Disks;
 use crate::backends::nodes::program;
 use crate::spec::{self, NEMESIS_INTERVAL_OF_PLAN};
 use cluster::HarnessError;
@@ -79,6 +80,12 @@ pub fn warn_without_effect(args: &TestArgs) {
             "--keep-data",
             &on,
             "simulated nodes have no data directories",
+        ),
+        (
+            args.keep_data && target.disks == Disks::Remote,
+            "--keep-data",
+            &on,
+            "the directories on the hosts are always removed, and only the logs are fetched",
         ),
         (
             types_program && !target.copies_program,
