@@ -128,11 +128,20 @@ impl DataDirectory {
     /// Returns the path of a named file, which must be in the data directory.
     fn file(&self, named: &str) -> Result<PathBuf, String> {
         let path = Path::new(named);
-        match path.components().all(|part| matches!(part, Component::Normal(_))) {
-            true => Ok(self.0.join(path)),
-            false => Err(format!(
+        if !path.components().all(|part| matches!(part, Component::Normal(_))) {
+            return Err(format!(
                 "{named} is not below the node's data directory: write a relative path without `.` and `..`"
+            ));
+        }
+
+        // What a link outside leads to may not be the node's, and the snapshot has only the link.
+        let path = self.0.join(path);
+        match (path.canonicalize(), self.0.canonicalize()) {
+            (Ok(file), Ok(data)) if !file.starts_with(&data) => Err(format!(
+                "{named} is not below the node's data directory: a link leads to {}",
+                file.display()
             )),
+            _ => Ok(path),
         }
     }
 
@@ -252,10 +261,16 @@ mod tests {
         }
         fs::write(directory.join("deep/log"), [0; 1000]).unwrap();
 
-        for named in ["../secret", "/etc/passwd"] {
+        fs::write(place.path().join("secret"), "kept").unwrap();
+        std::os::unix::fs::symlink("..", directory.join("outside")).unwrap();
+        std::os::unix::fs::symlink("../secret", directory.join("linked")).unwrap();
+        for named in ["../secret", place.path().join("secret").to_str().unwrap(), "outside/secret", "linked"]
+        {
             let why = data.corrupt(&flip(Some(named)), 1).unwrap_err();
             assert!(why.contains("not below the node's data directory"), "{why}");
         }
+        assert_eq!(fs::read(place.path().join("secret")).unwrap(), b"kept");
+
         let rollback = FileCorruption::Rollback { after_ms: 9 };
         assert!(data.corrupt(&rollback, 1).is_err(), "there is no snapshot yet");
         data.take_snapshot().unwrap();
