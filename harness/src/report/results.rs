@@ -116,14 +116,17 @@ fn readable(started: &str) -> String {
     }
 }
 
-/// Deletes the data directories of the nodes. Their logs remain.
+/// Deletes the data directories of the nodes, and the snapshots that faults have taken of them. Their logs remain.
 ///
 /// # Errors
 /// If a directory cannot be deleted.
 pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
     let nodes = fs::read_dir(run.path.join("nodes")).into_iter().flatten().flatten();
-    for data in nodes.map(|node| node.path().join("data")).filter(|data| data.is_dir() && !data.is_symlink())
-    {
+    let of_node = |node: fs::DirEntry| {
+        ["data"].into_iter().chain(agent::DataDirectory::SNAPSHOTS).map(move |name| node.path().join(name))
+    };
+
+    for data in nodes.flat_map(of_node).filter(|data| data.is_dir() && !data.is_symlink()) {
         fs::remove_dir_all(&data)
             .map_err(|error| HarnessError::new(format!("delete {}", data.display()), error))?;
     }
@@ -138,6 +141,23 @@ mod tests {
     use protocols::catalog::{PROTOCOLS, Visitor, visit};
     use protocols::{Options, Protocol};
     use sim::Simulation;
+
+    #[test]
+    fn snapshots_are_deleted_with_the_data_and_logs_remain() {
+        let place = tempfile::tempdir().unwrap();
+        let node = place.path().join("nodes/n1");
+        fs::create_dir_all(node.join("data")).unwrap();
+        fs::write(node.join("data/wal"), "record").unwrap();
+        fs::write(node.join("node.log"), "started").unwrap();
+
+        let data = agent::DataDirectory::at(node.join("data"));
+        data.take_snapshot().unwrap();
+        data.corrupt(&history::FileCorruption::FlipBit { file: None }, 1).unwrap();
+        delete_node_data(&RunDirectory { path: place.path().to_owned() }).unwrap();
+
+        let left: Vec<_> = fs::read_dir(node).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        assert_eq!(left, ["node.log"]);
+    }
 
     /// Returns the number of nodes that report to be leader after a while without faults.
     struct CountLeaders;
