@@ -80,6 +80,23 @@ fn processes_have_names_and_files_of_their_own() {
 }
 
 #[test]
+fn the_files_of_the_supervisor_cannot_be_replaced() {
+    let parse = |file: &str| {
+        let process =
+            format!("[[process]]\nname = 'kv'\nstart = ['kv']\nports.client = 1\nfiles.'{file}' = 'a'");
+        Description::parse(
+            &format!("name = 'kv'\n{process}\n[client]\ncommand = ['c']\n[guarantees]\nset = true"),
+            None,
+        )
+    };
+
+    assert!(parse("joins.conf").is_ok());
+    for file in ["joins", "./joins", "ready"] {
+        assert!(parse(file).unwrap_err().contains("Tribunal writes the file"), "{file}");
+    }
+}
+
+#[test]
 fn names_and_numbers_are_read_as_people_type_them() {
     let text = "name = 'kv'\nnodes = 3.0\n[[process]]\nname = 'kv'\nstart = ['kv']\nstop = 'sigint'\n\
                     ports = { client = '7000' }\n[cluster]\nstart_seconds = 6e1\n[client]\ndriver = 'MySQL'\n\

@@ -132,6 +132,12 @@ fn check_names(processes: &[Process]) -> Result<(), String> {
         }
 
         for (file, text) in &process.files {
+            // With another text in `joins`, the supervisor would empty the data directory at each start.
+            if matches!(file.trim_start_matches("./"), "joins" | "ready") {
+                return Err(format!(
+                    "process {name}: Tribunal writes the file {file:?} itself: choose another name"
+                ));
+            }
             if files.insert(file, text).is_some_and(|other| other != text) {
                 return Err(format!(
                     "process {name}: {file:?} would replace the file of another process: choose another name"
