@@ -6,8 +6,9 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
 
-/// The name of the directory with the snapshot for rollbacks, which is beside the data directory.
-const COPY: &str = "copy";
+/// The name of the directory with the snapshot for rollbacks, which is beside the data directory. The commands of a
+/// definition have files there too, so it must be no common word.
+const COPY: &str = "before-rollback";
 /// The name of the directory with the snapshot from before the last corruption, which is beside the data directory.
 const BEFORE: &str = "before-damage";
 
