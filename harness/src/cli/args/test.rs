@@ -82,7 +82,7 @@ pub struct TestArgs {
     /// the test [default: 1s]
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true, help_heading = "Workload", hide_short_help = true)]
     pub timeout: Option<Duration>,
-    /// Retry unanswered and rejected operations on other nodes until --timeout
+    /// Retry rejected and disconnected operations on other nodes until --timeout
     #[arg(long, help_heading = "Workload", hide_short_help = true)]
     pub retry: bool,
     /// Faults to inject: a list such as `partition,kill`; `none`; or `all` for every kind that the target supports and the
