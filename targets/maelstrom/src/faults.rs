@@ -26,18 +26,7 @@ impl Programs {
                 self.routes.network.heal();
                 FaultResult::Installed(fact!("repaired", "all links are restored"))
             }
-            Fault::Repair { kind: FaultKind::Packets } => {
-                let matched = self
-                    .routes
-                    .network
-                    .matched_messages()
-                    .map(|count| fact!("matched", "{count} messages matched them", count));
-                self.routes.network.clear().into_iter().for_each(|held| self.send(held));
-                let removed = fact!("repaired", "all link faults are removed");
-                FaultResult::Installed(
-                    matched.into_iter().fold(removed, |all, matched| all.and(", ", matched)),
-                )
-            }
+            Fault::Repair { kind: FaultKind::Packets } => self.repair_links(),
             Fault::Kill { nodes } => {
                 self.for_each(nodes, fact!("exited", "is gone"), "is down already", Programs::kill)
             }
@@ -80,6 +69,18 @@ impl Programs {
         };
         self.reported.push_back(Reported::injected(fault, result));
         Ok(())
+    }
+
+    /// Removes all link faults except cuts, and sends the messages that links have held back.
+    fn repair_links(&mut self) -> FaultResult {
+        let matched = self.routes.network.matched_messages();
+        self.routes.network.clear().into_iter().for_each(|held| self.send(held));
+
+        let removed = fact!("repaired", "all link faults are removed");
+        FaultResult::Installed(match matched {
+            Some(count) => removed.and(", ", fact!("matched", "{count} messages matched them", count)),
+            None => removed,
+        })
     }
 
     /// Injects a fault into each node with `act`, which returns whether it could. `done` and `otherwise` follow the name of a node.
