@@ -320,6 +320,24 @@ fn postgresql_is_serializable() {
 }
 
 #[test]
+#[ignore = "real: needs root and PostgreSQL"]
+fn postgresql_starts_after_a_kill_that_left_its_lock_file_unfinished() {
+    // A kill leaves the file empty, as on the first node. A power cut may leave zeros, as on the second.
+    let unfinished = "head -c {{ 40 * (id - 1) }} /dev/zero > {{ data }}/pg/postmaster.pid";
+    let (shipped, start) =
+        (include_str!("../../../targets/systems/src/definitions/postgres.toml"), "\"start.sh\" = \"\"\"\n");
+    assert!(shipped.contains(start));
+
+    // The user postgres runs its commands in the directory of the definition, so that must be open to all.
+    let file = tempfile::Builder::new().suffix(".toml").tempfile().expect("there is a temporary directory");
+    fs::write(&file, shipped.replace(start, &format!("{start}{unfinished}\n"))).expect("it is ours");
+    check_short_run(&format!(
+        "test {} --nodes 2 --nemesis none --time-limit 2s --timeout 5s --seed 1",
+        file.path().display()
+    ));
+}
+
+#[test]
 #[ignore = "real: needs Redis with Sentinel"]
 fn redis_loses_nothing_without_faults() {
     // Otherwise Sentinel replaces a master that stalls for a second, and that failover does lose writes.
