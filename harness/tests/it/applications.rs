@@ -167,18 +167,6 @@ fn a_sound_application_passes_every_kind_of_check() {
 
 #[test]
 #[ignore = "real: needs Python"]
-fn the_first_rule_of_a_definition_applies_to_a_run_that_had_none() {
-    let (unchecked, _) = VOTES.split_once("[[check]]").unwrap();
-    let project = Project::votes(unchecked);
-    let ended = project.command(&format!("test app.toml {QUIET}")).output().unwrap();
-    assert!(matches!(ended.status.code(), Some(0 | 2)), "{}", ProgramResult::of(ended).transcript());
-
-    project.write("app.toml", &format!("{unchecked}\n[[check]]\nname = \"silence\"\nlog = \"voted\"\n"));
-    project.expect(1, "check store/latest");
-}
-
-#[test]
-#[ignore = "real: needs Python"]
 fn every_kind_of_check_finds_a_planted_bug_and_a_copied_run_starts_no_command() {
     let project = Project::votes(VOTES);
     project.expect(1, &format!("test app.toml {QUIET} --set twice=true"));

@@ -275,6 +275,22 @@ fn a_node_that_never_gets_ready_ends_the_run_with_the_reason() {
 }
 
 #[test]
+#[ignore = "real: needs python3"]
+fn the_first_rule_of_a_definition_applies_to_a_run_that_had_none() {
+    let example = Example::new();
+    example.change(
+        r#""python3", "kv.py","#,
+        r#""sh", "-c", 'echo PANIC; exec "$@"', "sh", "python3", "kv.py","#,
+    );
+    let ended = example.test(&["--nemesis", "none", "--timeout", "30s"]);
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+
+    example.change("[client]", "[[check]]\nname = 'no panic'\nlog = 'PANIC'\n\n[client]");
+    let checked = run(&["check", example.store().join("latest").to_str().unwrap()], &example.store());
+    assert!(checked.code == Some(1) && checked.out.contains("no panic"), "{}", checked.transcript());
+}
+
+#[test]
 fn unsupported_faults_and_options_are_refused() {
     let example = Example::new();
     for (args, expected) in [
