@@ -61,7 +61,7 @@ impl ClusterView {
             Trigger::NewLeader => &self.primaries,
             Trigger::Started => &self.serving,
             // These are no states.
-            Trigger::Message(_) | Trigger::Log(_) => &[],
+            Trigger::Message(_) | Trigger::Log(_) | Trigger::Call(_) => &[],
         }
     }
 

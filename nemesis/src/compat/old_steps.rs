@@ -74,6 +74,7 @@ pub(crate) fn check(step: &PlanStep, nodes: u16) -> Result<(), String> {
         return check_times("times", flap.times).and_then(|()| check_times("every_ms", flap.every_ms));
     }
     let in_time = step.when.is_some();
+    let is_at_call = matches!(step.when, Some(AwaitedEvent::Received(name)) if history::internal::CallTrigger::named(&name.to_string()).is_some());
     let nodes_of = |of: &Selector| match of {
         Selector::Subject if !in_time => {
             Err("the selector subject needs an event to wait for: [time, \"new_leader\", …]".to_owned())
@@ -107,7 +108,8 @@ pub(crate) fn check(step: &PlanStep, nodes: u16) -> Result<(), String> {
         Intent::Strobe { of, every_ms, times, .. } => nodes_of(of)
             .and_then(|()| check_times("times", *times))
             .and_then(|()| check_times("every_ms", *every_ms)),
-        Intent::Fault(_) if in_time => {
+        // A shrunk run has exact faults at its crash points.
+        Intent::Fault(_) if in_time && !is_at_call => {
             Err("the intent `fault` cannot wait for an event: remove the event".to_owned())
         }
         // Nodes may join before the step is due, so its nodes cannot be validated here.

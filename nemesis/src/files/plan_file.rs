@@ -189,7 +189,13 @@ impl Serialize for Step {
                     .serialize(output)
             }
             Action::Exact(Fault::Repair(kind)) => (at, format!("{REPAIR}:{kind}")).serialize(output),
-            Action::Exact(fault) => (at, Recorded { fault: fault.clone().into() }).serialize(output),
+            Action::Exact(fault) => {
+                let fault = Recorded { fault: fault.clone().into() };
+                match self.when.map(history::AwaitedEvent::from) {
+                    Some(event) => (at, event, fault).serialize(output),
+                    None => (at, fault).serialize(output),
+                }
+            }
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::faults::{self, FAULT_TYPES};
 use crate::parameters::Setting;
 use crate::request::Request;
 use cluster::Roles;
-use history::internal::{End, Kind, Trigger};
+use history::internal::{Access, CallTrigger, End, Kind, Trigger};
 use history::{AwaitedEvent, typed};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -112,20 +112,28 @@ impl Registry {
         let name = typed::name(text);
         // Protocols name their messages, so these are not respelt.
         let event = if name.contains(':') { text.trim() } else { &name }.parse::<AwaitedEvent>();
+        if let Some(call) = CallTrigger::named(&name).filter(|_| !self.triggers.contains(&name)) {
+            return Ok(Trigger::Call(call));
+        }
+
         match event {
             Ok(event) => Ok(self.trigger(event.into())),
             Err(_) if self.accepts_any_name || self.triggers.contains(&name) => {
                 name.parse().map(Trigger::Log)
             }
-            Err(why) => Err(self.triggers.iter().fold(why, |known, name| format!("{known}, {name}"))),
+            Err(why) => {
+                let calls = Access::ALL.map(|access| CallTrigger { access, nth: None }.to_string());
+                Err(calls.iter().chain(&self.triggers).fold(why, |known, name| format!("{known}, {name}")))
+            }
         }
     }
 
     /// Returns the trigger that is meant. Older files have a trigger of the definition as a message with its name.
     pub(crate) fn trigger(&self, written: Trigger) -> Trigger {
         let Trigger::Message(kind) = written else { return written };
+        let call = CallTrigger::named(&kind.to_string()).map(Trigger::Call);
         let own = self.triggers.iter().find(|name| **name == kind.to_string());
-        own.and_then(|name| name.parse().ok()).map_or(written, Trigger::Log)
+        own.and_then(|name| name.parse().ok()).map(Trigger::Log).or(call).unwrap_or(written)
     }
 
     /// Writes a request as [`Registry::parse`] reads it.

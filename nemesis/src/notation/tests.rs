@@ -89,7 +89,7 @@ fn mistakes_are_refused_with_a_remedy() {
     for (list, expected) in [
         ("kil", "unknown kind of fault \"kil\"; known: partition, kill,"),
         ("kill,", "unknown kind of fault \"\""),
-        ("kill@slaved", "received:MESSAGE, saved"),
+        ("kill@slaved", "before-rename, before-send, saved"),
         ("kill:bd", "roles: db, cache, app"),
         ("kill:loop", "rename the role"),
         ("kill:app:minority", "2 nodes have no minority"),

@@ -1,4 +1,4 @@
-//! Triggers as [`AwaitedEvent`]s: a line in the log of a node appears as a message with the name of its trigger.
+//! Triggers as [`AwaitedEvent`]s: a line in the log of a node, or a system call, appears as a message with the name of its trigger.
 
 use crate::AwaitedEvent;
 use crate::internal::{LogTrigger, Trigger};
@@ -9,6 +9,9 @@ impl From<Trigger> for AwaitedEvent {
             Trigger::NewLeader => AwaitedEvent::NewLeader,
             Trigger::Started => AwaitedEvent::Started,
             Trigger::Message(name) | Trigger::Log(LogTrigger(name)) => AwaitedEvent::Received(name),
+            Trigger::Call(call) => {
+                AwaitedEvent::Received(call.to_string().parse().expect("each such name is short enough"))
+            }
         }
     }
 }

@@ -10,4 +10,4 @@ pub use call_name::CallName;
 pub use end::End;
 pub use evidence::{Evidence, Fact, FaultResult};
 pub use fault::{Fault, Kind, OpenFault};
-pub use trigger::{LogTrigger, Trigger};
+pub use trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};

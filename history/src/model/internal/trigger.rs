@@ -1,6 +1,7 @@
 //! What a fault can wait for.
 
 use crate::{AwaitedEvent, MessageKind};
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
@@ -13,8 +14,80 @@ pub enum Trigger {
     Started,
     /// A node received a message of this kind.
     Message(MessageKind),
-    /// A node logged a line that matches this trigger of the system's definition.
+    /// This trigger of the system's definition has happened at a node: a line in its log, or a system call.
     Log(LogTrigger),
+    /// A node is about to make a system call.
+    Call(CallTrigger),
+}
+
+/// A kind of system call at which a fault can strike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Access {
+    /// A write to a file.
+    Write,
+    /// A sync of a file or directory.
+    Sync,
+    /// A rename.
+    Rename,
+    /// A write to a connection with another machine.
+    Send,
+}
+
+impl Access {
+    /// All kinds.
+    pub const ALL: [Access; 4] = [Access::Write, Access::Sync, Access::Rename, Access::Send];
+
+    /// Returns its name, such as `sync`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Access::Write => "write",
+            Access::Sync => "sync",
+            Access::Rename => "rename",
+            Access::Send => "send",
+        }
+    }
+}
+
+/// A crash point that needs no definition: `before-sync`, or `before-sync-3`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CallTrigger {
+    /// The kind of the call.
+    pub access: Access,
+    /// Which of the next such calls is meant, from 1 on; `None` for one that the seed chooses.
+    pub nth: Option<u16>,
+}
+
+impl CallTrigger {
+    /// Returns the trigger that has this name, if one does.
+    pub fn named(name: &str) -> Option<CallTrigger> {
+        let rest = name.strip_prefix("before-")?;
+        let (call, nth) = match rest.split_once('-') {
+            Some((call, nth)) => (call, Some(nth.parse().ok().filter(|nth| *nth > 0)?)),
+            None => (rest, None),
+        };
+        Some(CallTrigger { access: Access::ALL.into_iter().find(|access| access.name() == call)?, nth })
+    }
+}
+
+impl fmt::Display for CallTrigger {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "before-{}", self.access.name())?;
+        self.nth.map_or(Ok(()), |nth| write!(f, "-{nth}"))
+    }
+}
+
+/// The calls of nodes for which a fault waits.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CrashPoint {
+    /// The name of its trigger.
+    pub name: String,
+    /// Their kind.
+    pub access: Access,
+    /// The pattern of their files; `None` for all.
+    pub file: Option<String>,
+    /// As [`CallTrigger::nth`]. The calls of all nodes count together.
+    pub nth: Option<u16>,
 }
 
 /// The name of a trigger in a definition.
@@ -34,6 +107,7 @@ impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Trigger::Log(LogTrigger(name)) => name.fmt(f),
+            Trigger::Call(call) => call.fmt(f),
             other => AwaitedEvent::from(*other).fmt(f),
         }
     }
