@@ -26,3 +26,4 @@ pub mod terminal;
 pub mod tether;
 pub mod virtual_machine;
 pub mod virtual_time;
+mod world_mark;

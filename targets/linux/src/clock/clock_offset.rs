@@ -12,7 +12,7 @@ const FARTHEST: i64 = 100 * 365 * 86_400 * 1_000_000_000;
 /// until a change takes effect, and another one from then on. So a change takes effect exactly at its time, no matter when it
 /// was written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct ClockOffset {
+pub(crate) struct ClockOffset {
     /// When the last change takes effect, so that `after` replaces `before`: a time of the true clock, in nanoseconds.
     pub at: i64,
     /// How far the clock is ahead before the last change takes effect.
@@ -23,7 +23,7 @@ pub(super) struct ClockOffset {
 
 /// How far a clock that runs at a constant rate is ahead of the true clock, as a function of the true time.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct LinearOffset {
+pub(crate) struct LinearOffset {
     /// How far the clock is ahead at the time [`ClockOffset::at`], in nanoseconds; negative if it is behind.
     pub ahead: i64,
     /// How much faster than the true clock this clock runs, in units of 2^-32 of the true rate; negative if it is slower.

@@ -58,6 +58,9 @@ mod unsupported;
 #[cfg(any(target_arch = "aarch64", target_arch = "x86_64"))]
 mod vdso;
 
+#[cfg(target_arch = "x86_64")]
+pub(crate) use {clock_offset::ClockOffset, host::read as read_host};
+
 pub use change::{ClockChange, Jump, Shift};
 pub use error::ClockError;
 pub use host::kernel_time;

@@ -51,7 +51,8 @@ impl ClockObserver {
     /// Returns what the clocks of the process show now. `None` if they were changed and neither the process nor a
     /// descendant has read one since, or if it has ended.
     pub fn times(&mut self) -> Option<Times> {
-        let [wall, monotonic] = self.ahead()?;
+        // In a world, all processes of a machine have the same clocks.
+        let [wall, monotonic] = if crate::world_mark::is_inside() { [0, 0] } else { self.ahead()? };
         let shows = |clock, ahead| host::read(clock) + ahead;
         Some(Times {
             wall_ns: shows(libc::CLOCK_REALTIME, wall),

@@ -21,6 +21,13 @@ pub struct DiskFaults {
     pub sync_delay: Duration,
 }
 
+impl DiskFaults {
+    /// Returns the error number with which a write fails, if it does. It `grows` if it needs more space.
+    pub(super) fn error_of_write(self, grows: bool) -> Option<i32> {
+        if self.fail_writes { Some(libc::EIO) } else { (self.full && grows).then_some(libc::ENOSPC) }
+    }
+}
+
 /// Counts of the requests to a simulated disk since it was mounted, and of the data that is not synced now.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCounters {

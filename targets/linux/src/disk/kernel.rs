@@ -140,6 +140,13 @@ pub fn has_hole(file: &File, from: u64, to: u64) -> bool {
     hole < to.cast_signed()
 }
 
+/// Returns the offset of the first data of a file from `offset` on, which is no part of a hole.
+#[cfg(target_arch = "x86_64")]
+pub fn next_data(file: &File, offset: u64) -> Option<u64> {
+    // SAFETY: as in `has_hole`.
+    u64::try_from(unsafe { libc::lseek(file.as_raw_fd(), offset.cast_signed(), libc::SEEK_DATA) }).ok()
+}
+
 /// Returns the value of an extended attribute.
 ///
 /// # Errors

@@ -32,6 +32,8 @@ mod kernel;
 mod leftovers;
 mod lossy;
 mod mappings;
+#[cfg(target_arch = "x86_64")]
+mod mirror;
 mod names;
 mod probe;
 mod state;
@@ -54,5 +56,7 @@ pub use probe::{check_support, check_support_at, remove_probes};
 pub mod internal {
     pub use super::durability::DiskModel;
     pub use super::faults::PowerCut;
+    #[cfg(target_arch = "x86_64")]
+    pub(crate) use super::mirror::{Change, FileId, Mirror, Occupied, Place, id_of};
     pub use super::whole_syncs::{sync_handler, sync_lossy_disk};
 }

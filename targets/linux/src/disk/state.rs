@@ -2,12 +2,14 @@
 
 use super::durability::{DiskModel, Durability, Event, Step, SyncScope};
 use super::faults::{DiskCounters, DiskFaults, PowerCut};
-use super::inodes::Inodes;
+use super::inodes::{Inodes, ROOT};
 use super::names::{self, DirectoryEntry, Journal, NameDurability};
 use super::unsynced::Unsynced;
 use history::Rng;
+use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// After how many written bytes the memory for unsynced data is measured again.
@@ -84,6 +86,21 @@ impl State {
         self.take(steps)
     }
 
+    /// Makes durable what a program requests, which may need more than it names. Returns the file in the backing directory.
+    pub fn sync_requested(&mut self, scope: SyncScope) -> io::Result<Arc<File>> {
+        let (file, scope) = match scope {
+            SyncScope::Everything => (self.inodes.open(ROOT)?, scope),
+            SyncScope::File(number) | SyncScope::Directory(number) => (self.inodes.open(number)?, scope),
+            SyncScope::Data(number) => {
+                let file = self.inodes.open(number)?;
+                let allocates =
+                    self.inodes.get(number)?.unsynced.as_ref().is_some_and(|it| it.allocates(&file));
+                (file, if allocates { SyncScope::File(number) } else { scope })
+            }
+        };
+        self.sync(scope).map(|()| file)
+    }
+
     /// Takes all steps that are possible, and returns the first error. No step may fail, so it has no error number.
     fn take(&mut self, steps: Vec<Step>) -> io::Result<()> {
         let mut result = Ok(());
@@ -140,8 +157,12 @@ impl State {
         }
         self.rules = Durability::new(model);
 
+        // In the order of their paths, because the same seed must tear the same files, whichever numbers they have.
+        let mut numbers: Vec<u64> = self.unsynced().map(|(number, _)| number).collect();
+        numbers.sort_by_cached_key(|number| self.inodes.get(*number).ok()?.path().map(Path::to_owned));
+
         let mut files = Vec::new();
-        for number in self.unsynced().map(|(number, _)| number).collect::<Vec<_>>() {
+        for number in numbers {
             let (file, inode) = (self.inodes.open(number)?, self.inodes.get(number)?);
             let Some(unsynced) = inode.unsynced.take() else { continue };
             let kept = match (&mut rng, model) {
@@ -174,11 +195,7 @@ impl State {
 
     /// Checks whether the faults permit a write, or one that needs more space.
     pub fn writable(&mut self, grows: bool) -> io::Result<()> {
-        match self.faults {
-            DiskFaults { fail_writes: true, .. } => Err(self.inject(libc::EIO)),
-            DiskFaults { full: true, .. } if grows => Err(self.inject(libc::ENOSPC)),
-            _ => Ok(()),
-        }
+        self.faults.error_of_write(grows).map_or(Ok(()), |error| Err(self.inject(error)))
     }
 
     /// Returns the error with this number, and counts it as the effect of a fault.

@@ -439,19 +439,7 @@ impl Volume {
             if state.faults.fail_syncs && request.can_fail {
                 return Err(state.inject(libc::EIO));
             }
-            let (file, scope) = match request.scope {
-                SyncScope::Everything => (state.inodes.open(ROOT)?, request.scope),
-                SyncScope::File(number) | SyncScope::Directory(number) => {
-                    (state.inodes.open(number)?, request.scope)
-                }
-                SyncScope::Data(number) => {
-                    let file = state.inodes.open(number)?;
-                    let allocates =
-                        state.inodes.get(number)?.unsynced.as_ref().is_some_and(|it| it.allocates(&file));
-                    (file, if allocates { SyncScope::File(number) } else { request.scope })
-                }
-            };
-            state.sync(scope).map(|()| file)
+            state.sync_requested(request.scope)
         })?;
 
         // Without the lock, so that other requests go on. It takes as long as a sync of the machine's own disk.

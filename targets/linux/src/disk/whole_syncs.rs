@@ -4,7 +4,7 @@
 //! filter (seccomp_unotify(2)), which all descendants inherit, and sends the disk an ioctl. A sync thus reaches only the disk of
 //! the node that has called it, as on separate machines.
 
-#![expect(unsafe_code, reason = "ioctl(2)")]
+#![expect(unsafe_code, reason = "ioctl(2), sync(2)")]
 
 use crate::seccomp::{Call, Handler, Rule};
 use std::fs::File;
@@ -46,6 +46,10 @@ impl Control {
 /// # Errors
 /// If the lossy disk fails.
 pub fn sync_lossy_disk(directory: &Path) -> io::Result<()> {
+    if crate::world_mark::is_inside() {
+        // SAFETY: the call has no arguments. In a world it reaches only the disk of this machine.
+        unsafe { libc::sync() };
+    }
     Control::Probe.send(directory).map_or(Ok(()), |()| Control::Sync.send(directory))
 }
 

@@ -46,6 +46,8 @@ pub use namespace::Namespace;
 pub use netlink::NetError;
 pub use probe::{check_support, explain};
 pub use table::Traffic;
+#[cfg(target_arch = "x86_64")]
+pub(crate) use user::advice;
 pub use user::{enter_user_namespace, is_privileged};
 pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 

@@ -8,6 +8,8 @@
 //! A thread that sleeps in any other system call is interrupted, and repeats the call a little later. A thread that spins
 //! without a system call can be stopped only at an arbitrary point: [`Sandbox::inexact`] reports that.
 
+mod layout;
+mod requests;
 #[cfg(not(target_arch = "x86_64"))]
 mod unsupported;
 #[cfg(target_arch = "x86_64")]
@@ -17,6 +19,20 @@ mod x86_64;
 pub use unsupported::{Sandbox, Supervisor};
 #[cfg(target_arch = "x86_64")]
 pub use x86_64::{Sandbox, Supervisor};
+
+/// Whole tests in virtual time: machines with sockets and disks. Only the other crates of Tribunal use this.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::layout::{Layout, PROGRAM, PROJECT, RUN};
+    pub use super::requests::{
+        Answer, CONTROLLER, Host, LinkFaults, Reached, Request, TracedPacket, address_of,
+    };
+    #[cfg(not(target_arch = "x86_64"))]
+    pub use super::unsupported::World;
+    #[cfg(target_arch = "x86_64")]
+    pub use super::x86_64::World;
+    pub use crate::world_mark::is_inside;
+}
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -49,3 +49,28 @@ impl Sandbox {
         match self.0 {}
     }
 }
+
+/// A test in virtual time on x86-64. On this processor there is no value of this type.
+#[derive(Debug)]
+pub struct World(Infallible);
+
+#[expect(missing_docs, reason = "the methods are those for x86-64, and exist so that callers compile")]
+impl World {
+    pub fn start(_: super::layout::Layout, _: Vec<std::ffi::OsString>, _: Rng) -> Result<World, String> {
+        Supervisor::new().map(|supervisor| World(supervisor.0))
+    }
+
+    pub fn elapsed(&self) -> std::time::Duration {
+        match self.0 {}
+    }
+
+    pub fn inexact(&self) -> Option<String> {
+        match self.0 {}
+    }
+
+    pub fn signal(&mut self, _: i32) {}
+
+    pub fn advance(&mut self, _: &mut Output) -> Result<Option<std::process::ExitStatus>, String> {
+        match self.0 {}
+    }
+}

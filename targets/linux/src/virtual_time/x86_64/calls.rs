@@ -12,6 +12,9 @@ const SYNC: u64 = 500_000;
 const LONGEST_IDLE_PAUSE: u64 = 128 * RESOLUTION;
 /// After so many waits for the clock in a row, the next ones take twice as long.
 const CLOCK_WAITS_PER_DOUBLING: u32 = 32;
+/// The shortest sleep on a machine: the default of `PR_SET_TIMERSLACK`. It grows while a thread does nothing but sleep, as the
+/// monitor of Go does every 20 µs.
+const TIMER_SLACK: u64 = 5 * RESOLUTION;
 /// The largest number of random bytes for one call.
 const MAX_RANDOM: u64 = 1 << 20;
 /// The sizes of `rusage` and `tms`.
@@ -28,6 +31,12 @@ impl Sandbox {
         if call.is_new && self.waits_for_clock(thread, call) {
             return Action::Wait;
         }
+        if ![libc::SYS_nanosleep, libc::SYS_clock_nanosleep].contains(&call.number()) {
+            thread.sleeps = 0;
+        }
+        if let Some(action) = self.attempt_on_machine(thread, call) {
+            return action;
+        }
 
         match call.number() {
             libc::SYS_futex => self.futex(thread, call),
@@ -40,6 +49,7 @@ impl Sandbox {
             | libc::SYS_readv
             | libc::SYS_recvfrom
             | libc::SYS_recvmsg
+            | libc::SYS_recvmmsg
             | libc::SYS_accept
             | libc::SYS_accept4 => self.read(thread, call),
             libc::SYS_epoll_wait | libc::SYS_epoll_pwait | libc::SYS_epoll_pwait2 => self.epoll(thread, call),
@@ -64,16 +74,7 @@ impl Sandbox {
             }
             libc::SYS_getrusage => written(tracee.write(b, &[0; USAGE_SIZE]), 0),
             libc::SYS_times => written(a == 0 || tracee.write(a, &[0; TIMES_SIZE]), self.shown / 10_000_000),
-            libc::SYS_sysinfo => {
-                // The uptime, 8 GiB of which half is free, one process, and bytes as the unit.
-                written(
-                    tracee.write_words(
-                        a,
-                        [self.shown / 1_000_000_000, 0, 0, 0, 8 << 30, 4 << 30, 0, 0, 0, 0, 1, 0, 0, 1],
-                    ),
-                    0,
-                )
-            }
+            libc::SYS_sysinfo => written(tracee.write_words(a, self.system_information()), 0),
             libc::SYS_sched_getaffinity if b < 8 => Action::fail(libc::EINVAL),
             libc::SYS_sched_getaffinity => written(tracee.write_words(call.arguments()[2], [1]), 8),
             libc::SYS_getcpu => written([a, b].iter().all(|at| *at == 0 || tracee.write(*at, &[0; 4])), 0),
@@ -84,10 +85,18 @@ impl Sandbox {
             libc::SYS_execve => Action::Execute,
             // The rest send signals.
             _ => {
-                (self.has_sent_signal, thread.may_have_signal) = (true, true);
+                let is_for_one = [libc::SYS_kill, libc::SYS_tgkill].contains(&call.number());
+                let recipient = self.processes.iter().find(|process| is_for_one && process.id == a as i32);
+                self.record_signal(recipient.map(|process| process.leader));
+                thread.may_have_signal = true;
                 Action::Execute
             }
         }
+    }
+
+    /// Returns `struct sysinfo`: the uptime, 8 GiB of which half is free, one process, and bytes as the unit.
+    fn system_information(&self) -> [u64; 14] {
+        [self.shown / 1_000_000_000, 0, 0, 0, 8 << 30, 4 << 30, 0, 0, 0, 0, 1, 0, 0, 1]
     }
 
     /// Lets a thread wait that reads the clock when that is too far ahead. Returns whether it does.
@@ -136,7 +145,13 @@ impl Sandbox {
             }
         };
         if call.is_new {
-            let Some(time) = duration(thread.tracee, request, 1) else { return Action::fail(libc::EINVAL) };
+            let Some(mut time) = duration(thread.tracee, request, 1) else {
+                return Action::fail(libc::EINVAL);
+            };
+            if self.machine.is_some() && clock.is_none() && time > 0 {
+                time = time.max((TIMER_SLACK << (thread.sleeps / 2).min(8)).min(LONGEST_IDLE_PAUSE));
+                thread.sleeps += 1;
+            }
             thread.deadline =
                 clock.map_or_else(|| self.after(time), |clock| self.until(time, vdso::is_time_of_day(clock)));
             match self.has_expired(thread) {

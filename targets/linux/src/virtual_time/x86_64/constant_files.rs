@@ -44,6 +44,20 @@ fn contents(path: &str) -> Option<Result<&'static str, ()>> {
     }))
 }
 
+/// Returns `/proc/PID/stat` with the true id, name, parent, group and session, and else as `constant`. So a machine can find its
+/// processes.
+fn lineage(thread: &Thread, path: &str, constant: &str) -> Option<String> {
+    let id: u32 = path.strip_prefix("/proc/")?.strip_suffix("/stat")?.parse().ok()?;
+    let real =
+        std::fs::read_to_string(format!("/proc/{}/root/proc/{id}/stat", thread.tracee.0)).unwrap_or_default();
+    let Some((name, rest)) = real.rsplit_once(") ") else { return Some(String::new()) };
+
+    // Whether a thread runs at this moment is chance.
+    let state = if rest.starts_with('Z') { "Z" } else { "S" };
+    let fields = rest.split(' ').skip(1).take(3).chain(constant.split(' ').skip(6));
+    Some(format!("{name}) {state} {}", fields.collect::<Vec<_>>().join(" ")))
+}
+
 impl Sandbox {
     pub(super) fn open(&mut self, thread: &Thread, call: &Call) -> Action {
         let address = call.arguments()[usize::from(call.number() == libc::SYS_openat)];
@@ -58,6 +72,11 @@ impl Sandbox {
             Some(Err(())) => return Action::fail(libc::ENOENT),
             Some(Ok(text)) => text,
         };
+        let text = path
+            .filter(|_| self.machine.is_some())
+            .and_then(|path| lineage(thread, path, text))
+            .unwrap_or(text.to_owned());
+
         let memfd = Registers {
             orig_rax: libc::SYS_memfd_create as u64,
             rdi: address,

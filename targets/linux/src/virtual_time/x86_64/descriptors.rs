@@ -24,7 +24,7 @@ pub fn polled(watched: &Watched) -> pollfd {
 }
 
 /// Returns the events of each descriptor of a call.
-fn events(call: &Call) -> Vec<i16> {
+pub fn events(call: &Call) -> Vec<i16> {
     let mut results: Vec<pollfd> = call.watched.iter().map(polled).collect();
     streams::poll(&mut results);
     let is_invalid = |watched: &Watched| watched.copy.is_none() && watched.number >= 0;
@@ -49,7 +49,7 @@ impl Sandbox {
     }
 
     /// Sets the time limit of a call. A thread that polls again and again without waiting gets one that is longer each time.
-    fn limit(&self, thread: &mut Thread, timeout: Option<u64>) {
+    pub(super) fn limit(&self, thread: &mut Thread, timeout: Option<u64>) {
         let timeout = match timeout {
             Some(0) => {
                 Some(Sandbox::idle_pause(thread)).filter(|_| thread.idle_calls > FREE_POLLS).or(Some(0))
@@ -65,10 +65,13 @@ impl Sandbox {
     pub(super) fn read(&mut self, thread: &mut Thread, call: &mut Call) -> Action {
         let ([number, buffer, third, fourth, ..], kind) = (call.arguments(), call.number());
         if call.is_new {
-            let flags = [(libc::SYS_recvfrom, fourth), (libc::SYS_recvmsg, third)]
-                .into_iter()
-                .find(|it| it.0 == kind);
-            self.watch(thread, call, number as i32, POLLIN);
+            let flags =
+                [(libc::SYS_recvfrom, fourth), (libc::SYS_recvmsg, third), (libc::SYS_recvmmsg, fourth)]
+                    .into_iter()
+                    .find(|it| it.0 == kind);
+            if call.watched.is_empty() {
+                self.watch(thread, call, number as i32, POLLIN);
+            }
             let Some(file) = call.watched[0].copy.take().map(File::from) else { return Action::Execute };
             let Some(metadata) = file.metadata().ok().filter(|it| !it.is_file()) else {
                 return Action::Execute;

@@ -1,5 +1,8 @@
 //! The seccomp filter of a sandbox. Calls that it does not name run at full speed.
 
+use super::launch::Interior;
+use super::machine::NAMING;
+use crate::virtual_time::requests;
 use libc::{c_long, sock_filter};
 
 /// The calls that stop at the supervisor.
@@ -63,27 +66,101 @@ const ABSENT: &[c_long] = &[
     libc::SYS_sched_setaffinity,
 ];
 
-/// The offsets of the number of a call, and of its fourth argument, in `seccomp_data`.
+/// The further calls that stop on a machine of a world, apart from [`NAMING`].
+const OF_MACHINES: &[c_long] = &[
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_pwrite64,
+    libc::SYS_pwritev,
+    libc::SYS_pwritev2,
+    libc::SYS_sendto,
+    libc::SYS_sendmsg,
+    libc::SYS_sendmmsg,
+    libc::SYS_recvmmsg,
+    libc::SYS_sendfile,
+    libc::SYS_splice,
+    libc::SYS_copy_file_range,
+    libc::SYS_socket,
+    libc::SYS_bind,
+    libc::SYS_listen,
+    libc::SYS_connect,
+    libc::SYS_shutdown,
+    libc::SYS_getsockname,
+    libc::SYS_getpeername,
+    libc::SYS_setsockopt,
+    libc::SYS_getsockopt,
+    libc::SYS_stat,
+    libc::SYS_lstat,
+    libc::SYS_fstat,
+    libc::SYS_newfstatat,
+    libc::SYS_statx,
+    libc::SYS_getdents64,
+    libc::SYS_utimensat,
+    libc::SYS_creat,
+    libc::SYS_truncate,
+    libc::SYS_ftruncate,
+    libc::SYS_fallocate,
+    libc::SYS_msync,
+    libc::SYS_sync,
+    libc::SYS_syncfs,
+    libc::SYS_sync_file_range,
+    libc::SYS_signalfd,
+    libc::SYS_signalfd4,
+    requests::SYSTEM_CALL,
+];
+
+/// Those that stop only where disks can fail and lose data.
+const OF_DISKS: &[c_long] = &[libc::SYS_close, libc::SYS_pread64, libc::SYS_preadv, libc::SYS_preadv2];
+
+/// The calls that seem not to exist on a machine, because they would change files unnoticed.
+const ABSENT_ON_MACHINES: &[c_long] = &[libc::SYS_io_setup, libc::SYS_openat2];
+
+/// The offsets in `seccomp_data` of the number of a call, and of its second to fourth argument.
 const NUMBER: u32 = 0;
+const SECOND_ARGUMENT: u32 = 24;
+const THIRD_ARGUMENT: u32 = 32;
 const FOURTH_ARGUMENT: u32 = 40;
 
-pub fn instructions() -> Vec<sock_filter> {
+/// Returns the filter of a sandbox, with `interior` that of a machine.
+pub fn instructions(interior: Option<&Interior<'_>>) -> Vec<sock_filter> {
     let statement = |code: u32, k| sock_filter { code: code as u16, jt: 0, jf: 0, k };
     let load = |offset| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset);
     let result = |action| statement(libc::BPF_RET | libc::BPF_K, action);
-    let unless = |value: c_long, skip| sock_filter {
+    let jump = |test: u32, value: u32, skip| sock_filter {
         jf: skip,
-        ..statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, value as u32)
+        ..statement(libc::BPF_JMP | test | libc::BPF_K, value)
     };
+    let unless = |value: c_long, skip| jump(libc::BPF_JEQ, value as u32, skip);
+    let unless_flag = |flag: i32, skip| jump(libc::BPF_JSET, flag as u32, skip);
     let (allow, stop) = (result(libc::SECCOMP_RET_ALLOW), result(libc::SECCOMP_RET_TRACE));
+    let fail = |error: i32| result(libc::SECCOMP_RET_ERRNO | error as u32);
+    let each = |calls: &[c_long], action| {
+        calls.iter().flat_map(|call| [unless(*call, 1), action]).collect::<Vec<_>>()
+    };
+
     let mut program = vec![load(NUMBER)];
     // With a timeout of zero they do not wait.
     for call in [libc::SYS_epoll_wait, libc::SYS_epoll_pwait] {
         program.extend([unless(call, 4), load(FOURTH_ARGUMENT), unless(0, 1), allow, stop]);
     }
-    program.extend(STOPPED.iter().flat_map(|call| [unless(*call, 1), stop]));
-    let absent = result(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
-    program.extend(ABSENT.iter().flat_map(|call| [unless(*call, 1), absent]));
+    program.extend(each(STOPPED, stop));
+
+    if interior.is_some() {
+        program.extend(
+            [each(OF_MACHINES, stop), each(&NAMING, stop), each(ABSENT_ON_MACHINES, fail(libc::ENOSYS))]
+                .concat(),
+        );
+        // ext4 cannot let two files share their blocks.
+        let refuses_clone = [unless(libc::FICLONE as c_long, 1), fail(libc::EOPNOTSUPP), allow];
+        program.extend([unless(libc::SYS_ioctl, 4), load(SECOND_ARGUMENT)].into_iter().chain(refuses_clone));
+    }
+    if interior.is_some_and(|interior| interior.has_disks) {
+        program.extend(each(OF_DISKS, stop));
+        program.extend([unless(libc::SYS_mmap, 6), load(THIRD_ARGUMENT), unless_flag(libc::PROT_WRITE, 3)]);
+        program.extend([load(FOURTH_ARGUMENT), unless_flag(libc::MAP_SHARED, 1), stop, allow]);
+    }
+
+    program.extend(each(ABSENT, fail(libc::ENOSYS)));
     program.push(allow);
     program
 }

@@ -6,25 +6,37 @@
 
 use super::filter;
 use super::tracee::{Stop, Tracee};
+use super::view::{self, Step, text};
+use crate::virtual_time::layout::Layout;
 use crate::virtual_time::{DATA_VARIABLE, Program};
 use libc::{c_char, c_int, c_long, c_ulong};
-use std::collections::BTreeSet;
 use std::ffi::{CStr, CString, OsStr, OsString};
 use std::fs;
 use std::io::{self, PipeReader, Read, Write, pipe};
+use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, RawFd};
-use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
 use std::ptr::null;
 
-/// Where the program finds its data.
-const DATA: &str = "tribunal-data";
-/// Where the new `/tmp` is filled, while the old one is still visible. It gets another file system afterwards.
-const STAGE: &str = "/proc";
 /// The descriptor to which the child writes why it has failed.
 const REPORT: RawFd = 3;
 /// The size of the stack, on which the addresses of all mappings depend.
 const STACK: u64 = 8 << 20;
+
+/// The limit of open files on a machine, if this process may have as many.
+const OPEN_FILES: u64 = 16_384;
+/// The user and the group on a machine, whoever runs the test: `nobody`. Some servers refuse to run as root.
+const USER: u32 = 65_534;
+
+/// How a sandbox differs that is a machine of a world.
+pub struct Interior<'i> {
+    pub layout: &'i Layout,
+    pub name: &'i str,
+    pub address: Ipv4Addr,
+    /// Whether it may use disks that can lose data.
+    pub has_disks: bool,
+    /// Whether its errors go to its standard output.
+    pub joins_output: bool,
+}
 
 /// A process that has not executed its program yet.
 pub struct Started {
@@ -42,13 +54,6 @@ pub enum Refusal {
     Other(String),
 }
 
-/// One change of the child's view of the files.
-enum Step {
-    Directory(CString),
-    File(CString),
-    Mount { source: CString, target: CString, flags: c_ulong },
-}
-
 /// All that the child needs, so that it does not allocate.
 struct Recipe {
     steps: Vec<Step>,
@@ -58,6 +63,9 @@ struct Recipe {
     /// Owns the texts of `arguments` and `environment`.
     _texts: [Vec<CString>; 2],
     last_pid: String,
+    host_name: String,
+    /// The address of a machine.
+    address: Option<Ipv4Addr>,
     filter: Vec<libc::sock_filter>,
     /// Standard input, output and error, and [`REPORT`].
     descriptors: [RawFd; 4],
@@ -65,46 +73,18 @@ struct Recipe {
     gate: RawFd,
 }
 
-fn text(text: impl AsRef<OsStr>) -> io::Result<CString> {
-    CString::new(text.as_ref().as_bytes()).map_err(io::Error::other)
-}
-
-fn mount(source: impl AsRef<OsStr>, target: impl AsRef<OsStr>, flags: c_ulong) -> io::Result<Step> {
-    Ok(Step::Mount { source: text(source)?, target: text(target)?, flags })
-}
-
-fn steps(program: &Program) -> io::Result<Vec<Step>> {
-    let below_tmp = |path: &PathBuf| {
-        Some(PathBuf::from(path.strip_prefix("/tmp").ok()?.components().next()?.as_os_str()))
-    };
-    let visible: BTreeSet<PathBuf> = program.visible.iter().filter_map(below_tmp).collect();
-    let bound = visible.into_iter().map(|name| (Path::new("/tmp").join(&name), name));
-    let mut steps = vec![mount("none", "/", libc::MS_REC | libc::MS_PRIVATE)?, mount("tmpfs", STAGE, 0)?];
-    for (source, name) in
-        bound.chain([(program.data.clone(), DATA.into())]).filter(|(source, _)| source.exists())
-    {
-        let target = Path::new(STAGE).join(name);
-        steps.push(if source.is_dir() {
-            Step::Directory(text(&target)?)
-        } else {
-            Step::File(text(&target)?)
-        });
-        steps.push(mount(source, target, libc::MS_BIND | libc::MS_REC)?);
-    }
-    steps.extend([mount(STAGE, "/tmp", libc::MS_MOVE)?, mount("proc", "/proc", 0)?]);
-    if Path::new("/dev/shm").is_dir()
-        && !program.command.iter().any(|word| Path::new(word).starts_with("/dev/shm"))
-    {
-        steps.push(mount("tmpfs", "/dev/shm", 0)?);
-    }
-    Ok(steps)
-}
-
 impl Recipe {
-    fn new(program: &Program, is_isolated: bool, descriptors: [RawFd; 4], gate: RawFd) -> io::Result<Recipe> {
-        let directory = if is_isolated { Path::new("/tmp").join(DATA) } else { program.data.clone() };
+    fn new(
+        program: &Program,
+        interior: Option<&Interior<'_>>,
+        is_isolated: bool,
+        descriptors: [RawFd; 4],
+        gate: RawFd,
+    ) -> io::Result<Recipe> {
+        let (steps, directory) =
+            if is_isolated { view::steps(program, interior)? } else { (Vec::new(), program.data.clone()) };
         let data = (OsString::from(DATA_VARIABLE), directory.clone().into_os_string());
-        let variables = program.environment.iter().chain([&data]);
+        let variables = program.environment.iter().chain(interior.is_none().then_some(&data));
         let variables = variables.map(|(name, value)| text([&**name, value].join(OsStr::new("="))));
         let texts: [Vec<CString>; 2] = [
             program.command.iter().map(text).collect::<Result<_, _>>()?,
@@ -112,13 +92,15 @@ impl Recipe {
         ];
         let pointers = |texts: &[CString]| texts.iter().map(|it| it.as_ptr()).chain([null()]).collect();
         Ok(Recipe {
-            steps: if is_isolated { steps(program)? } else { Vec::new() },
+            steps,
             directory: text(directory)?,
             arguments: pointers(&texts[0]),
             environment: pointers(&texts[1]),
             _texts: texts,
             last_pid: program.pid.saturating_sub(1).max(1).to_string(),
-            filter: filter::instructions(),
+            host_name: interior.map_or("tribunal", |interior| interior.name).to_owned(),
+            address: interior.map(|interior| interior.address),
+            filter: filter::instructions(interior),
             descriptors,
             gate,
         })
@@ -165,7 +147,12 @@ impl Recipe {
             for step in &self.steps {
                 let (result, target) = match step {
                     Step::Directory(path) => (libc::mkdir(path.as_ptr(), 0o755), path),
-                    Step::File(path) => (libc::mknod(path.as_ptr(), libc::S_IFREG | 0o644, 0), path),
+                    Step::File(path, bytes) => {
+                        let file = libc::creat(path.as_ptr(), 0o644);
+                        libc::write(file, bytes.as_ptr().cast(), bytes.len());
+                        (libc::close(file), path)
+                    }
+                    Step::Link { path, target } => (libc::symlink(target.as_ptr(), path.as_ptr()), path),
                     Step::Mount { source, target, flags } => (
                         libc::mount(source.as_ptr(), target.as_ptr(), source.as_ptr(), *flags, null()),
                         target,
@@ -173,13 +160,24 @@ impl Recipe {
                 };
                 check(result.into(), target);
             }
-            libc::sethostname(c"tribunal".as_ptr(), 8);
+
+            libc::sethostname(self.host_name.as_ptr().cast(), self.host_name.len());
             let mut loopback: libc::ifreq = std::mem::zeroed();
             (loopback.ifr_name[0], loopback.ifr_name[1]) = (b'l' as c_char, b'o' as c_char);
             loopback.ifr_ifru.ifru_flags = libc::IFF_UP as i16;
             let socket = libc::socket(libc::AF_INET, libc::SOCK_DGRAM, 0);
             libc::ioctl(socket, libc::SIOCSIFFLAGS as _, &loopback);
+            // No packet has this address. It is for programs that list those of their machine.
+            if let Some(address) = self.address {
+                (loopback.ifr_name[2], loopback.ifr_name[3]) = (b':' as c_char, b'1' as c_char);
+                loopback.ifr_ifru.ifru_addr =
+                    libc::sockaddr { sa_family: libc::AF_INET as u16, sa_data: [0; 14] };
+                let octets = address.octets().map(|octet| octet as c_char);
+                loopback.ifr_ifru.ifru_addr.sa_data[2..6].copy_from_slice(&octets);
+                libc::ioctl(socket, libc::SIOCSIFADDR as _, &loopback);
+            }
             libc::close(socket);
+
             // Without this file the program has the id 2, also in each run.
             let file = libc::open(c"/proc/sys/kernel/ns_last_pid".as_ptr(), libc::O_WRONLY);
             libc::write(file, self.last_pid.as_ptr().cast(), self.last_pid.len());
@@ -201,6 +199,12 @@ impl Recipe {
                 &libc::rlimit { rlim_cur: STACK.min(stack.rlim_max), ..stack },
             );
             libc::setrlimit(libc::RLIMIT_CORE, &libc::rlimit { rlim_cur: 0, rlim_max: 0 });
+            if self.address.is_some() {
+                libc::setrlimit(
+                    libc::RLIMIT_NOFILE,
+                    &libc::rlimit { rlim_cur: OPEN_FILES, rlim_max: OPEN_FILES },
+                );
+            }
             libc::umask(0o022);
             // The profile of containers forbids this; they have no namespaces either, which is reported.
             libc::personality(libc::ADDR_NO_RANDOMIZE as c_ulong);
@@ -242,15 +246,21 @@ pub fn failure(report: &mut PipeReader) -> Option<String> {
 }
 
 /// Starts a program with these standard streams. It stands before its first instruction of preparation.
-pub fn start(program: &Program, streams: [RawFd; 3], is_isolated: bool) -> Result<Started, Refusal> {
+pub fn start(
+    program: &Program,
+    interior: Option<&Interior<'_>>,
+    streams: [RawFd; 3],
+    is_isolated: bool,
+) -> Result<Started, Refusal> {
     let other = |error: io::Error| Refusal::Other(error.to_string());
     let refused = if is_isolated { Refusal::Namespaces } else { Refusal::Other };
     let ((gate, mut opener), (mut report, reporter)) = (pipe().map_err(other)?, pipe().map_err(other)?);
     let descriptors = [streams[0], streams[1], streams[2], reporter.as_raw_fd()];
-    let recipe = Recipe::new(program, is_isolated, descriptors, gate.as_raw_fd()).map_err(other)?;
+    let recipe = Recipe::new(program, interior, is_isolated, descriptors, gate.as_raw_fd()).map_err(other)?;
     // SAFETY: these calls cannot fail, and involve no memory.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
-    let has_users = is_isolated && user != 0;
+    let has_users = is_isolated && (user != 0 || interior.is_some());
+    let inside = if interior.is_some() { USER } else { 0 };
     let namespaces =
         libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET | libc::CLONE_NEWIPC | libc::CLONE_NEWUTS;
     let flags = if is_isolated { namespaces } else { 0 } | if has_users { libc::CLONE_NEWUSER } else { 0 };
@@ -262,8 +272,8 @@ pub fn start(program: &Program, streams: [RawFd; 3], is_isolated: bool) -> Resul
     };
     let maps = [
         ("setgroups", "deny".to_owned()),
-        ("uid_map", format!("0 {user} 1")),
-        ("gid_map", format!("0 {group} 1")),
+        ("uid_map", format!("{inside} {user} 1")),
+        ("gid_map", format!("{inside} {group} 1")),
     ];
     let map = |(name, text): &(&str, String)| fs::write(format!("/proc/{}/{name}", init.0), text);
     let mapped = maps

@@ -1,10 +1,16 @@
 //! Virtual time on x86-64.
 
 mod calls;
+mod channel;
 mod constant_files;
 mod descriptors;
 mod filter;
 mod launch;
+mod machine;
+mod network;
+#[cfg(test)]
+mod oracle;
+mod order;
 mod sandbox;
 mod signals;
 mod streams;
@@ -15,6 +21,9 @@ mod thread;
 mod timers;
 mod tracee;
 mod vdso;
+mod view;
+mod world;
 
 pub use sandbox::Sandbox;
 pub use supervisor::Supervisor;
+pub use world::World;

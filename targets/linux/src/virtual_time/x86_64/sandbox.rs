@@ -1,6 +1,8 @@
 //! Schedules the threads of one program.
 
 use super::launch::{self, Started};
+use super::machine::Machine;
+use super::order::{Interruption, Order};
 use super::streams::{self, Streams};
 use super::supervisor::Tracer;
 use super::thread::{Action, Call, NEVER, Process, Thread};
@@ -37,11 +39,14 @@ pub struct Sandbox {
     pub(super) clocks: Clocks,
     /// What the monotonic clock has shown to the program last: a little more than the true value if readings have passed it.
     pub(super) shown: u64,
-    /// Whether a signal was sent, and the threads have not looked for it yet.
-    pub(super) has_sent_signal: bool,
+    /// The first threads of the processes that may have got a signal, and have not looked for it yet.
+    signalled: Vec<Tracee>,
+    /// What it has as a machine of a world, and the time of day at which that has begun.
+    pub(super) machine: Option<Machine>,
+    pub(super) booted: u64,
     /// Why the program cannot go on in virtual time.
     pub(super) obstacle: Option<String>,
-    order: Rng,
+    pub(super) order: Order,
     /// The seeds of the random bytes of new processes.
     seeds: Rng,
     streams: Streams,
@@ -76,9 +81,11 @@ impl Sandbox {
             timers: Vec::new(),
             clocks: Clocks::default(),
             shown: 0,
-            has_sent_signal: false,
+            signalled: Vec::new(),
+            machine: None,
+            booted: 0,
             obstacle: None,
-            order: rng.split("threads"),
+            order: Order { rng: rng.split("threads"), delays: None },
             seeds: rng.split("bytes"),
             streams,
             stops: 0,
@@ -106,12 +113,34 @@ impl Sandbox {
     /// Sends a signal other than `SIGKILL` and `SIGSTOP` to each of its processes.
     pub fn signal(&mut self, signal: i32) {
         self.processes.iter().for_each(|process| process.leader.signal(signal));
-        self.has_sent_signal = true;
+        self.record_signal(None);
+    }
+
+    /// Sends a signal to its first process.
+    pub(super) fn signal_first(&mut self, signal: i32) {
+        self.first.signal(signal);
+        self.record_signal(None);
+    }
+
+    /// Records that a signal was sent to the process of this first thread, or with `None` to any.
+    pub(super) fn record_signal(&mut self, recipient: Option<Tracee>) {
+        // Which threads wake up decides the random order, and recorded runs without machines must repeat.
+        let recipient = recipient.filter(|_| self.booted > 0);
+        let leaders = self.processes.iter().map(|process| process.leader);
+        self.signalled
+            .extend(leaders.filter(|leader| recipient.is_none_or(|recipient| recipient == *leader)));
     }
 
     /// Orders the threads by `rng` from now on.
     pub fn reseed(&mut self, rng: &Rng) {
-        self.order = rng.split("threads");
+        self.order.rng = rng.split("threads");
+    }
+
+    /// Also takes the random bytes of its processes from `rng`.
+    pub(super) fn reseed_all(&mut self, rng: &Rng) {
+        self.reseed(rng);
+        self.seeds = rng.split("bytes");
+        self.processes.iter_mut().for_each(|process| process.rng = Rng::new(self.seeds.bits()));
     }
 
     /// Returns why the program may behave differently in another run with the same seed, if it may.
@@ -138,16 +167,18 @@ impl Sandbox {
         self.threads.iter_mut().for_each(|thread| thread.is_ready |= thread.deadline <= clocks.monotonic);
         self.exchange(output);
         while self.exit.is_none() && self.obstacle.is_none() {
-            if std::mem::take(&mut self.has_sent_signal) {
+            if !self.signalled.is_empty() {
                 self.announce_signals();
             }
-            let ready = self.threads.iter().filter(|thread| thread.is_ready).count() as u64;
-            if ready == 0 && self.exchange(output) {
+            if self.machine.as_ref().is_some_and(|machine| machine.is_held) {
+                self.exchange(output);
+                return Ok(State::Waiting(clocks.monotonic));
+            }
+            if self.threads.iter().all(|thread| !thread.is_ready) && self.exchange(output) {
                 continue;
             }
-            let chosen = if ready > 1 { self.order.below(ready) as usize } else { 0 };
-            let Some((place, _)) = self.threads.iter().enumerate().filter(|(_, it)| it.is_ready).nth(chosen)
-            else {
+
+            let Some(place) = self.order.choose(&self.threads) else {
                 let deadlines = self.threads.iter().map(|thread| thread.deadline);
                 return Ok(State::Waiting(
                     deadlines.chain(self.timers.iter().map(Timer::due)).min().unwrap_or(NEVER),
@@ -166,6 +197,7 @@ impl Sandbox {
     /// Moves input and output, and makes the threads ready whose descriptors are. Returns whether one has become so.
     fn exchange(&mut self, output: &mut Output) -> bool {
         self.streams.flush();
+        self.machine.iter().for_each(|machine| machine.shared.borrow_mut().network.collect());
         loop {
             let mut polled = self.streams.polled().to_vec();
             let waiting = self.threads.iter().filter_map(|thread| thread.call.as_ref());
@@ -191,13 +223,14 @@ impl Sandbox {
 
     /// Runs a thread until it waits or has ended.
     fn run_thread(&mut self, thread: &mut Thread, output: &mut Output) -> Turn {
-        (thread.is_ready, thread.waits_for_child) = (false, false);
+        (thread.is_ready, thread.is_urgent, thread.waits_for_child) = (false, false, false);
         loop {
             if self.stops > MAX_STOPS || self.obstacle.is_some() {
                 // Its descriptors would wake it at once, and it attempts the call anew anyway.
                 thread.call.take_if(|call| !call.is_new && !call.watched.is_empty()).into_iter().for_each(
                     |call| {
-                        thread.call = Some(Call { is_new: true, watched: Vec::new(), ..call });
+                        thread.call =
+                            Some(Call { is_new: true, watched: Vec::new(), has_limit: false, ..call });
                     },
                 );
                 if thread.call.as_ref().is_none_or(|call| call.is_new) {
@@ -277,15 +310,19 @@ impl Sandbox {
         let tracee = thread.tracee;
         match stop {
             Stop::Event(libc::PTRACE_EVENT_SECCOMP) => {
-                thread.call = Some(Call {
-                    registers: tracee.registers(),
-                    is_new: true,
-                    futex: None,
-                    watched: Vec::new(),
-                });
+                let number = thread.call.insert(Call::new(tracee.registers())).number();
+                // The first process of a machine is Tribunal's own.
+                let is_tested = thread.leader != self.first;
+                match is_tested.then(|| self.order.interruption(thread, number, &self.threads)).flatten() {
+                    Some(Interruption::Yield) => thread.is_ready = true,
+                    Some(Interruption::Delay(time)) => thread.deadline = self.after(time),
+                    None => return Turn::Continues,
+                }
+                return Turn::Waits;
             }
             Stop::Event(libc::PTRACE_EVENT_STOP) => {
                 if let Some(pause) = pause {
+                    thread.has_slept = true;
                     thread.deadline = self.after(pause);
                     return Turn::Waits;
                 }
@@ -299,7 +336,7 @@ impl Sandbox {
                 if field(&child.file("status"), "Tgid:").parse() == Ok(child.0) {
                     self.add_process(child, is_suspended.then_some(tracee));
                 } else {
-                    self.threads.push(Thread::new(child, thread.leader));
+                    self.threads.push(Thread::new(child, thread.leader, self.order.new_priority()));
                 }
                 // Either may go on first.
                 thread.is_ready = !is_suspended;
@@ -322,11 +359,12 @@ impl Sandbox {
     }
 
     fn add_process(&mut self, leader: Tracee, suspends: Option<Tracee>) {
-        self.threads.push(Thread::new(leader, leader));
+        self.threads.push(Thread::new(leader, leader, self.order.new_priority()));
         match leader.open() {
             Ok(handle) => self.processes.push(Process {
                 leader,
-                handle,
+                id: field(&leader.file("status"), "NSpid:").parse().unwrap_or(0),
+                handle: Rc::new(handle),
                 rng: Rng::new(self.seeds.bits()),
                 clocks: None,
                 suspends,
@@ -390,18 +428,25 @@ impl Sandbox {
             .last()
             .and_then(|it| it.suspends);
         self.release(parent);
-        self.has_sent_signal = true;
+        self.record_signal(None);
         self.exit = self.exit.or((leader == self.first).then(|| ExitStatus::from_raw(status)));
         Turn::HasEnded
     }
 
     /// Ends the processes that were killed, and lets each thread that waits look for its signals.
     fn announce_signals(&mut self) {
-        let leaders: Vec<Tracee> = self.processes.iter().map(|process| process.leader).collect();
-        for leader in leaders.into_iter().filter(|leader| signals::is_killed(*leader)) {
+        let signalled = std::mem::take(&mut self.signalled);
+        let leaders = self.processes.iter().map(|process| process.leader);
+        let killed: Vec<Tracee> =
+            leaders.filter(|it| signalled.contains(it) && signals::is_killed(*it)).collect();
+        for leader in killed {
             self.end_process(leader, None, libc::SIGKILL);
         }
-        for thread in &mut self.threads {
+
+        self.machine.iter_mut().for_each(|machine| machine.announce_signals(&signalled));
+        for thread in self.threads.iter_mut().filter(|thread| signalled.contains(&thread.leader)) {
+            // Linux gives a signal for a process to its first thread if it can, and Python relies on that.
+            thread.is_urgent = thread.tracee == thread.leader && self.machine.is_some();
             thread.may_have_signal = true;
             thread.is_ready |=
                 thread.waits_for_child || thread.call.as_ref().is_some_and(|call| !call.is_new);

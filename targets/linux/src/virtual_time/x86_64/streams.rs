@@ -1,11 +1,11 @@
 //! The pipes to the standard streams of a sandbox. The supervisor never waits for them.
-#![expect(unsafe_code, reason = "poll(2), fcntl(2)")]
+#![expect(unsafe_code, reason = "poll(2), epoll(7), fcntl(2), ioctl(2)")]
 
 use crate::virtual_time::Output;
 use libc::pollfd;
 use std::collections::VecDeque;
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 
 /// The capacity of the pipes for output. A program that fills one has to wait for the next look of the supervisor.
 const CAPACITY: usize = 256 << 10;
@@ -37,6 +37,55 @@ pub fn has_data(descriptor: &impl AsRawFd) -> bool {
     let mut polled = [readable(descriptor)];
     poll(&mut polled);
     polled[0].revents & libc::POLLIN != 0
+}
+
+/// Returns whether a socket has bytes to read, as opposed to only its end.
+pub fn has_unread(socket: &impl AsRawFd) -> bool {
+    let mut count: libc::c_int = 0;
+    // SAFETY: the request writes one integer.
+    unsafe { libc::ioctl(socket.as_raw_fd(), libc::FIONREAD, &raw mut count) };
+    count > 0
+}
+
+/// Reports the changes of many descriptors.
+#[derive(Debug)]
+pub struct Epoll(OwnedFd);
+
+impl Epoll {
+    pub fn new() -> io::Result<Epoll> {
+        // SAFETY: the call has no pointers, and nothing else owns a new descriptor.
+        unsafe {
+            let number = libc::epoll_create1(libc::EPOLL_CLOEXEC);
+            if number < 0 { Err(io::Error::last_os_error()) } else { Ok(Epoll(OwnedFd::from_raw_fd(number))) }
+        }
+    }
+
+    /// Watches a descriptor until it is closed.
+    pub fn add(&self, descriptor: &impl AsRawFd, id: u64) -> io::Result<()> {
+        let mut event =
+            libc::epoll_event { events: (libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLET) as u32, u64: id };
+        // SAFETY: the event is live.
+        let result = unsafe {
+            libc::epoll_ctl(self.0.as_raw_fd(), libc::EPOLL_CTL_ADD, descriptor.as_raw_fd(), &raw mut event)
+        };
+        if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+    }
+
+    /// Returns the ids of the descriptors that have changed, in ascending order, with their events. It does not wait.
+    pub fn events(&self) -> Vec<(u64, i32)> {
+        const BATCH: usize = 64;
+        let (mut all, mut batch) = (Vec::new(), [libc::epoll_event { events: 0, u64: 0 }; BATCH]);
+        loop {
+            // SAFETY: the pointer and the length are those of the array.
+            let count = unsafe { libc::epoll_wait(self.0.as_raw_fd(), batch.as_mut_ptr(), BATCH as i32, 0) }
+                .max(0) as usize;
+            all.extend(batch[..count].iter().map(|event| (event.u64, event.events as i32)));
+            if count < BATCH {
+                all.sort_unstable();
+                return all;
+            }
+        }
+    }
 }
 
 /// Calls fcntl(2) with a command that takes a number.

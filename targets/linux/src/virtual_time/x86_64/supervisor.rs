@@ -2,7 +2,7 @@
 #![expect(unsafe_code, reason = "sched_setaffinity(2), timer_create(2), sigaction(2)")]
 
 use super::Sandbox;
-use super::launch::{self, Refusal};
+use super::launch::{self, Interior, Refusal};
 use super::streams::Streams;
 use super::tracee::Tracee;
 use crate::virtual_time::{Clocks, Output, Program, State};
@@ -126,14 +126,31 @@ impl Supervisor {
     /// # Errors
     /// If no process can be started or traced.
     pub fn spawn(&mut self, program: &Program, rng: &Rng) -> Result<Sandbox, String> {
+        self.spawn_inside(program, None, rng)
+    }
+
+    /// Starts a program, with `interior` on a machine of a world.
+    pub(super) fn spawn_inside(
+        &mut self,
+        program: &Program,
+        interior: Option<&Interior<'_>>,
+        rng: &Rng,
+    ) -> Result<Sandbox, String> {
         if self.tracer.killed.borrow().len() > 16 {
             self.tracer.reap();
         }
         let (streams, ends) = Streams::new().map_err(|error| format!("pipe: {error}"))?;
-        let ends_of_child = ends.each_ref().map(std::os::fd::AsRawFd::as_raw_fd);
+        let mut ends_of_child = ends.each_ref().map(std::os::fd::AsRawFd::as_raw_fd);
+        if interior.is_some_and(|interior| interior.joins_output) {
+            ends_of_child[2] = ends_of_child[1];
+        }
+
         loop {
-            match launch::start(program, ends_of_child, self.not_isolated.is_none()) {
+            match launch::start(program, interior, ends_of_child, self.not_isolated.is_none()) {
                 Ok(started) => return Sandbox::new(started, streams, rng, Rc::clone(&self.tracer)),
+                Err(Refusal::Namespaces(why)) if interior.is_some() => {
+                    return Err(format!("namespaces are forbidden here ({why}); {}", crate::net::advice()));
+                }
                 Err(Refusal::Namespaces(why)) => self.not_isolated = Some(why),
                 Err(Refusal::Other(why)) => return Err(why),
             }

@@ -1,8 +1,10 @@
 //! The threads and processes of a sandbox, and what they wait for.
 
+use super::network::SocketId;
 use super::tracee::{Registers, Tracee};
 use history::Rng;
 use std::os::fd::OwnedFd;
+use std::rc::Rc;
 
 pub const NEVER: u64 = u64::MAX;
 
@@ -10,7 +12,9 @@ pub const NEVER: u64 = u64::MAX;
 pub struct Process {
     /// Its first thread.
     pub leader: Tracee,
-    pub handle: OwnedFd,
+    /// Its id inside the sandbox.
+    pub id: i32,
+    pub handle: Rc<OwnedFd>,
     /// Its random bytes.
     pub rng: Rng,
     /// The clocks that were last written into its memory.
@@ -25,6 +29,9 @@ pub struct Thread {
     /// The first thread of its process.
     pub leader: Tracee,
     pub is_ready: bool,
+    pub priority: u64,
+    /// Whether it runs before all others, once.
+    pub is_urgent: bool,
     /// When it becomes ready, on the monotonic clock.
     pub deadline: u64,
     /// The system call at whose beginning it stands. Without one, it simply goes on.
@@ -35,6 +42,10 @@ pub struct Thread {
     pub may_have_signal: bool,
     /// Whether it goes on when a process ends or a signal arrives, although it has no `call`.
     pub waits_for_child: bool,
+    /// Whether it has slept in the kernel since it last opened a file.
+    pub has_slept: bool,
+    /// How often it has slept since its last call of another kind.
+    pub sleeps: u64,
     /// How often it has polled or yielded in vain since it last waited.
     pub idle_calls: u32,
     /// How often it has waited for the clock since its last call of another kind, and the last output of the program.
@@ -49,6 +60,18 @@ pub struct Call {
     pub is_new: bool,
     pub futex: Option<FutexWait>,
     pub watched: Vec<Watched>,
+
+    /// The rest is for machines. The socket of the network that it uses, and the inode number of any socket.
+    pub socket: Option<SocketId>,
+    pub inode: Option<u64>,
+    /// How many bytes it has moved so far.
+    pub done: usize,
+    /// Whether the deadline of its thread was set for it.
+    pub has_limit: bool,
+    /// Whether crash points have counted it.
+    pub is_counted: bool,
+    /// The answer to a request, once that is there.
+    pub result: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -89,16 +112,20 @@ impl Action {
 }
 
 impl Thread {
-    pub fn new(tracee: Tracee, leader: Tracee) -> Thread {
+    pub fn new(tracee: Tracee, leader: Tracee, priority: u64) -> Thread {
         Thread {
             tracee,
             leader,
             is_ready: true,
+            priority,
+            is_urgent: false,
             deadline: NEVER,
             call: None,
             signal: 0,
             may_have_signal: false,
             waits_for_child: false,
+            has_slept: false,
+            sleeps: 0,
             idle_calls: 0,
             clock_waits: 0,
         }
@@ -124,6 +151,21 @@ impl Thread {
 }
 
 impl Call {
+    pub fn new(registers: Registers) -> Call {
+        Call {
+            registers,
+            is_new: true,
+            futex: None,
+            watched: Vec::new(),
+            socket: None,
+            inode: None,
+            done: 0,
+            has_limit: false,
+            is_counted: false,
+            result: None,
+        }
+    }
+
     pub fn number(&self) -> i64 {
         self.registers.orig_rax as i64
     }

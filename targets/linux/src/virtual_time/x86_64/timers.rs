@@ -55,7 +55,7 @@ impl Timer {
 
 impl Sandbox {
     pub(super) fn fire_timers(&mut self) {
-        let now = self.clocks.monotonic;
+        let (now, mut recipients) = (self.clocks.monotonic, Vec::new());
         for timer in self.timers.iter_mut().filter(|timer| timer.due <= now) {
             let count = (now - timer.due).checked_div(timer.interval).unwrap_or(0) + 1;
             timer.due =
@@ -65,8 +65,9 @@ impl Sandbox {
                 Effect::Signal(signal, Some(thread)) => thread.signal_thread(timer.leader, *signal),
                 Effect::Signal(signal, None) => timer.leader.signal(*signal),
             }
-            self.has_sent_signal |= matches!(timer.effect, Effect::Signal(..));
+            recipients.extend(matches!(timer.effect, Effect::Signal(..)).then_some(timer.leader));
         }
+        recipients.into_iter().for_each(|leader| self.record_signal(Some(leader)));
     }
 
     /// Adds a timer that is not set, in place of one with the same id.

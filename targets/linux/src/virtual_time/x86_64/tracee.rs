@@ -4,8 +4,11 @@
 #![expect(unsafe_code, reason = "ptrace(2), waitpid(2), process_vm_readv(2), pidfd_getfd(2)")]
 
 use libc::{c_long, c_uint, c_void};
+use std::ffi::{CStr, OsString};
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStringExt;
+use std::path::PathBuf;
 
 pub type Registers = libc::user_regs_struct;
 
@@ -127,10 +130,34 @@ impl Tracee {
     pub fn finish_call(self) -> Registers {
         self.request(libc::PTRACE_SYSCALL, 0, 0);
         // A signal for the program that is due before the call stays pending.
-        while let Stop::Signal(signal) = self.wait() {
-            self.request(libc::PTRACE_SYSCALL, 0, signal as u64);
+        loop {
+            match self.wait() {
+                Stop::Signal(signal) => self.request(libc::PTRACE_SYSCALL, 0, signal as u64),
+                Stop::Event(libc::PTRACE_EVENT_SECCOMP) => self.request(libc::PTRACE_SYSCALL, 0, 0),
+                _ => return self.registers(),
+            };
         }
-        self.registers()
+    }
+
+    /// Makes a thread that has just left the system call in `original` execute the one in `changed`, too.
+    pub fn follow_with(self, original: &Registers, changed: &Registers) {
+        // The handler of a signal would run between the two.
+        let (mut blocked, all) = (0u64, u64::MAX);
+        self.request(libc::PTRACE_GETSIGMASK, 8, (&raw mut blocked).expose_provenance() as u64);
+        self.request(libc::PTRACE_SETSIGMASK, 8, (&raw const all).expose_provenance() as u64);
+
+        self.set_registers(&Registers { rip: original.rip - SYSCALL_LENGTH, orig_rax: u64::MAX, ..*changed });
+        self.finish_call();
+        self.finish_call();
+        self.request(libc::PTRACE_SETSIGMASK, 8, (&raw const blocked).expose_provenance() as u64);
+    }
+
+    /// Ends the call at which the thread stands as a pending signal does: it fails or begins again, as the handler has requested.
+    pub fn interrupt_call(self, original: &Registers) {
+        const ERESTARTSYS: i64 = 512;
+        self.set_registers(&Registers { orig_rax: u64::MAX, ..*original });
+        self.finish_call();
+        self.set_registers(&Registers { rax: -ERESTARTSYS as u64, ..*original });
     }
 
     /// Executes the call that `changed` describes instead of the one at which the thread stands, and returns its result. The
@@ -184,6 +211,24 @@ impl Tracee {
     pub fn integer(self, address: u64) -> Option<u32> {
         let mut bytes = [0; 4];
         self.read(address, &mut bytes).then(|| u32::from_ne_bytes(bytes))
+    }
+
+    /// Returns the path at an address.
+    pub fn path(self, mut address: u64) -> Option<PathBuf> {
+        /// A piece never crosses the end of a page, after which the memory may end.
+        const PIECE: u64 = 256;
+        let mut path = Vec::new();
+        while path.len() < libc::PATH_MAX as usize {
+            let piece = &mut [0; PIECE as usize][..(PIECE - address % PIECE) as usize];
+            self.read(address, piece).then_some(())?;
+            if let Ok(last) = CStr::from_bytes_until_nul(piece) {
+                path.extend_from_slice(last.to_bytes());
+                return Some(OsString::from_vec(path).into());
+            }
+            path.extend_from_slice(piece);
+            address += piece.len() as u64;
+        }
+        None
     }
 
     /// Returns the text of a file in its directory of `/proc`; empty if it is gone.

@@ -10,6 +10,8 @@ use history::Rng;
 const IMAGE: u64 = 0x7000_0000;
 /// The address of the monotonic clock, of its limit, and of the offset of the time of day.
 const CLOCKS: u64 = IMAGE + 0x1000;
+/// The address of memory in the same page, for the arguments of calls that the supervisor lets the program make.
+pub const SCRATCH: u64 = CLOCKS + 0x100;
 /// The nanoseconds by which each reading advances the clock. It stands for the work since the last one, and is large enough that
 /// two readings differ in their microseconds, also as floating-point seconds since 1970.
 const STEP: u64 = 1_511;

@@ -1,0 +1,187 @@
+//! What the controller of a test, which runs inside a world, requests from that world.
+
+use crate::clock::{ClockChange, ClockShifts};
+use crate::disk::internal::{DiskModel, PowerCut};
+use crate::disk::{DiskCounters, DiskFaults};
+use crate::net::{FrameCounts, Impairment};
+use history::internal::{Access, CrashPoint};
+use serde::{Deserialize, Serialize};
+use std::ffi::OsString;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The number of a machine. That of a node is its id.
+pub type Host = u16;
+
+/// The machine of the controller, on which the clients run.
+pub const CONTROLLER: Host = 0;
+
+/// The system call of requests: `tuxcall`, which Linux has never implemented. Its arguments are the address and the length of the
+/// request, and those of the room for the answer. Both are JSON.
+#[cfg(target_arch = "x86_64")]
+pub(super) const SYSTEM_CALL: libc::c_long = 184;
+
+/// The addresses are those of `--on netns`.
+const CONTROLLER_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 255, 254);
+
+/// Returns the address of a machine.
+pub fn address_of(host: Host) -> Ipv4Addr {
+    let [high, low] = host.to_be_bytes();
+    if host == CONTROLLER { CONTROLLER_ADDRESS } else { Ipv4Addr::new(10, 77, high, low) }
+}
+
+/// Returns the machine that would have an address.
+#[cfg(target_arch = "x86_64")]
+pub fn host_of(address: Ipv4Addr) -> Option<Host> {
+    let [.., high, low] = address.octets();
+    let host = if address == CONTROLLER_ADDRESS { CONTROLLER } else { Host::from_be_bytes([high, low]) };
+    (address_of(host) == address).then_some(host)
+}
+
+/// The faults of one direction between two machines.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct LinkFaults {
+    /// Whether it carries nothing.
+    pub is_cut: bool,
+    /// What it does to packets otherwise.
+    pub impairment: Impairment,
+}
+
+/// A call that a node was about to make.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reached {
+    /// The name of the crash point.
+    pub name: String,
+    /// The node.
+    pub host: Host,
+    /// The kind of the call.
+    pub access: Access,
+    /// Its file, relative to the node's data directory, or the address of the receiver.
+    pub subject: String,
+}
+
+/// A packet between two nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TracedPacket {
+    /// When it was sent, in nanoseconds since the world began.
+    pub sent: u64,
+    /// When it arrives; `None` if it is lost or held back.
+    pub arrives: Option<u64>,
+    /// Its sender and its receiver.
+    pub hosts: (Host, Host),
+    /// What it does and the port of its service, such as `connect-5432`.
+    pub kind: String,
+}
+
+/// A request. Paths are those inside the world. Its answer is [`Answer::Done`] unless another one is named.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
+pub enum Request {
+    /// Starts a program on a machine, with these further variables, and appends its output to `log`: [`Answer::Started`].
+    Start {
+        host: Host,
+        name: String,
+        command: Vec<OsString>,
+        environment: Vec<(OsString, OsString)>,
+        log: PathBuf,
+    },
+    /// Waits until that program has ended: [`Answer::Exited`].
+    Wait(Host),
+    /// Sends a signal to all processes of a machine.
+    Signal(Host, i32),
+    /// Returns whether it is paused: [`Answer::Paused`].
+    IsPaused(Host),
+    /// Switches it on or off. Without power, its program stands still until it is killed, and its network is silent.
+    SetPower(Host, bool),
+    /// Changes its time of day: [`Answer::Clocks`].
+    ChangeClock(Host, ClockChange),
+    /// Replaces the faults of links.
+    SetFaults(Vec<((Host, Host), LinkFaults)>),
+    /// Returns what links have carried: [`Answer::Traffic`].
+    Traffic(Vec<(Host, Host)>),
+    /// Returns the oldest recorded packets that were not returned yet: [`Answer::Packets`].
+    TakePackets,
+    /// Resets the connections of a node with the controller, or else with other nodes: [`Answer::Count`].
+    ResetConnections { host: Host, with_controller: bool },
+    /// Lets an empty directory be a disk that can lose data.
+    Mount(Host, PathBuf),
+    /// Makes everything on that disk durable, and follows this model from now on.
+    SetDiskModel(Host, DiskModel),
+    /// Loses the unsynced data of its disk or, with a seed, a part of it: [`Answer::Cut`].
+    CutPower(Host, Option<u64>),
+    /// Replaces the faults of its disk, if some are given, and returns the counters from before: [`Answer::Disk`].
+    Disk(Host, Option<DiskFaults>),
+    /// Waits for these crash points in place of others. One that was already awaited keeps its count.
+    Await(Vec<CrashPoint>),
+    /// Returns the crash points that were reached since the last such request: [`Answer::Reached`].
+    TakeReached,
+    /// Delays threads of nodes often and for long during this time.
+    DelayThreads(Duration),
+    /// Makes all later random choices with another seed.
+    Reseed(u64),
+}
+
+/// The result of a request that has succeeded.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Answer {
+    /// There is nothing to return.
+    Done,
+    /// The process id of the program.
+    Started(i32),
+    /// Its status of wait(2).
+    Exited(i32),
+    /// Whether the machine is paused; `None` if no program runs there.
+    Paused(Option<bool>),
+    /// The clocks before and after.
+    Clocks(ClockShifts, ClockShifts),
+    /// The counts of each link.
+    Traffic(Vec<FrameCounts>),
+    /// The time since the world began, in nanoseconds, and some packets. There are more unless these are none.
+    Packets(u64, Vec<TracedPacket>),
+    /// A number.
+    Count(usize),
+    /// What the power cut has destroyed.
+    Cut(PowerCut),
+    /// The counters of the disk.
+    Disk(DiskCounters),
+    /// The calls at which nodes were stopped.
+    Reached(Vec<Reached>),
+}
+
+impl Request {
+    /// Sends the request to the world in which this process is the controller, and waits for the answer.
+    ///
+    /// # Errors
+    /// Why it has failed.
+    #[cfg(target_arch = "x86_64")]
+    #[expect(unsafe_code, reason = "a system call that only the supervisor knows")]
+    pub fn send(&self) -> Result<Answer, String> {
+        const LONGEST_ANSWER: usize = 1 << 20;
+        let request = serde_json::to_vec(self).map_err(|error| error.to_string())?;
+        let mut answer = Vec::<u8>::with_capacity(LONGEST_ANSWER);
+
+        // SAFETY: both ranges are live. The supervisor fills as many bytes of the second as it returns, and at most all.
+        unsafe {
+            let length = libc::syscall(
+                SYSTEM_CALL,
+                request.as_ptr(),
+                request.len(),
+                answer.as_mut_ptr(),
+                LONGEST_ANSWER,
+            );
+            let failed = |_| format!("the simulator does not answer: {}", std::io::Error::last_os_error());
+            answer.set_len(usize::try_from(length).map_err(failed)?);
+        }
+        serde_json::from_slice(&answer).map_err(|error| error.to_string())?
+    }
+
+    /// Fails, because this processor has no worlds.
+    ///
+    /// # Errors
+    /// Always.
+    #[cfg(not(target_arch = "x86_64"))]
+    pub fn send(&self) -> Result<Answer, String> {
+        Err("virtual time needs an x86-64 processor".to_owned())
+    }
+}

@@ -1,0 +1,138 @@
+//! The links between machines: how long a packet takes, and what faults do to it.
+
+use crate::net::{FrameCounts, Impairment};
+use crate::virtual_time::RESOLUTION;
+use crate::virtual_time::requests::{Host, LinkFaults};
+use history::Rng;
+use std::collections::BTreeMap;
+
+/// The usual time for a packet from one machine to another, in nanoseconds.
+const SHORTEST_LATENCY: u64 = 100_000;
+const LONGEST_LATENCY: u64 = 300_000;
+/// How much later a packet arrives that others are to overtake.
+const REORDERING: u64 = 10_000_000;
+/// The size of the headers of a packet.
+const HEADERS: u64 = 66;
+/// The longest queue of a link with a limited rate, and the most packets that a link holds. Further ones are lost.
+const LONGEST_QUEUE: u64 = 10_000_000_000;
+const MAX_HELD: usize = 1_000;
+
+/// All links, which carry packets of type `P`.
+#[derive(Debug)]
+pub struct Links<P> {
+    links: BTreeMap<(Host, Host), Link<P>>,
+    rng: Rng,
+}
+
+#[derive(Debug)]
+struct Link<P> {
+    is_cut: bool,
+    impairment: Impairment,
+    counts: FrameCounts,
+    /// When the last packet arrives, which later ones must not overtake, and when it has left a link with a limited rate.
+    last_arrival: u64,
+    busy_until: u64,
+    held: Vec<(P, u64)>,
+    rng: Rng,
+}
+
+impl<P: Clone> Links<P> {
+    pub fn new(rng: Rng) -> Links<P> {
+        Links { links: BTreeMap::new(), rng }
+    }
+
+    fn link(&mut self, ends: (Host, Host)) -> &mut Link<P> {
+        self.links.entry(ends).or_insert_with(|| Link {
+            is_cut: false,
+            impairment: Impairment::default(),
+            counts: FrameCounts::default(),
+            last_arrival: 0,
+            busy_until: 0,
+            held: Vec::new(),
+            rng: self.rng.split(&format!("{ends:?}")),
+        })
+    }
+
+    /// Draws all later delays and losses from `rng`.
+    pub fn reseed(&mut self, rng: Rng) {
+        self.links.iter_mut().for_each(|(ends, link)| link.rng = rng.split(&format!("{ends:?}")));
+        self.rng = rng;
+    }
+
+    pub fn counts(&mut self, ends: (Host, Host)) -> FrameCounts {
+        self.link(ends).counts
+    }
+
+    /// Replaces the faults of a link. Returns the packets that it has held, each with its arrival.
+    pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults, now: u64) -> Vec<(u64, P)> {
+        let link = self.link(ends);
+        (link.is_cut, link.impairment) = (faults.is_cut, faults.impairment);
+
+        let held = if link.impairment.hold { Vec::new() } else { std::mem::take(&mut link.held) };
+        held.into_iter().flat_map(|(packet, size)| link.carry(packet, size, now)).collect()
+    }
+
+    /// Sends a packet with this many bytes of data. Returns the copies that arrive, each with its time.
+    pub fn carry(&mut self, ends: (Host, Host), packet: P, size: u64, now: u64) -> Vec<(u64, P)> {
+        self.link(ends).carry(packet, size + HEADERS, now)
+    }
+}
+
+/// Returns when a packet arrives that no fault can affect.
+pub fn unaffected_arrival(is_loopback: bool, now: u64) -> u64 {
+    (now + if is_loopback { 1 } else { SHORTEST_LATENCY }).next_multiple_of(RESOLUTION)
+}
+
+impl<P: Clone> Link<P> {
+    fn carry(&mut self, packet: P, size: u64, now: u64) -> Vec<(u64, P)> {
+        if self.is_cut {
+            self.counts.dropped += 1;
+            return Vec::new();
+        }
+        let is_impaired = self.impairment != Impairment::default();
+        self.counts.met += u64::from(is_impaired);
+        if self.impairment.hold {
+            self.counts.held += 1;
+            self.held.extend((self.held.len() < MAX_HELD).then_some((packet, size)));
+            return Vec::new();
+        }
+
+        let Some(departure) = (if is_impaired { self.impair(size, now) } else { Some(now) }) else {
+            return Vec::new();
+        };
+        let latency = self.rng.between(SHORTEST_LATENCY, LONGEST_LATENCY);
+        let mut arrival = (departure + latency).next_multiple_of(RESOLUTION).max(self.last_arrival);
+        if is_impaired && self.rng.coin(self.impairment.reorder) {
+            self.counts.reordered += 1;
+            arrival += REORDERING;
+        } else {
+            self.last_arrival = arrival;
+        }
+
+        let copies = 1 + u64::from(is_impaired && self.rng.coin(self.impairment.duplicate));
+        self.counts +=
+            FrameCounts { passed: copies, bytes: size, duplicated: copies - 1, ..FrameCounts::default() };
+        vec![(arrival, packet); copies as usize]
+    }
+
+    /// Returns when a packet leaves an impaired link; `None` if it is lost.
+    fn impair(&mut self, size: u64, now: u64) -> Option<u64> {
+        let Impairment { delay, jitter, loss, corrupt, bytes_per_second, .. } = self.impairment;
+        let is_congested = bytes_per_second > 0 && self.busy_until > now + LONGEST_QUEUE;
+        if is_congested || self.rng.coin(loss) {
+            self.counts.lost += 1;
+            return None;
+        }
+        // The checksum shows the flipped bit, so the receiver drops the packet.
+        if self.rng.coin(corrupt) {
+            self.counts.corrupted += 1;
+            return None;
+        }
+
+        let sending = (size * 1_000_000_000).checked_div(bytes_per_second);
+        self.busy_until = sending.map_or(now, |sending| self.busy_until.max(now) + sending);
+        let departure = self.busy_until + self.rng.span(delay, delay + jitter).as_nanos() as u64;
+        self.counts.delayed += u64::from(departure > now);
+        Some(departure)
+    }
+}

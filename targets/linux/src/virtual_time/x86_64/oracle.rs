@@ -1,0 +1,80 @@
+//! Compares a world with the kernel: small programs must print the same in both.
+
+use super::World;
+use crate::virtual_time::Output;
+use crate::virtual_time::layout::{Layout, PROJECT};
+use history::Rng;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const PYTHON: &str = "/usr/bin/python3";
+
+fn programs() -> PathBuf {
+    // Tests run in the directory of their crate.
+    Path::new("tests/programs").canonicalize().unwrap()
+}
+
+fn on_kernel(file: &str) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let output =
+        Command::new(PYTHON).arg("-uB").arg(programs().join(file)).current_dir(&directory).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn in_world(file: &str, argument: &str, seed: u64) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let layout = Layout {
+        run: directory.path().to_owned(),
+        program: PYTHON.into(),
+        project: Some(programs()),
+        controller_environment: vec![("PATH".into(), "/usr/bin:/bin".into())],
+        epoch: 1_893_456_000_000_000_000,
+        ..Layout::default()
+    };
+    let command = [PYTHON, "-uB", &format!("{PROJECT}/{file}"), argument].map(Into::into).to_vec();
+
+    let (mut world, mut output) = (World::start(layout, command, Rng::new(seed)).unwrap(), Output::default());
+    let end = loop {
+        match world.advance(&mut output) {
+            Ok(None) if world.elapsed().as_secs() < 60 => {}
+            Ok(Some(status)) if status.success() => break world.inexact().unwrap_or_default(),
+            other => break format!("{other:?}: {}", String::from_utf8_lossy(&output.errors)),
+        }
+    };
+    String::from_utf8(output.data).unwrap() + &end
+}
+
+fn compare(file: &str, at_least: usize) {
+    let (expected, found) = std::thread::scope(|scope| {
+        let expected = scope.spawn(|| on_kernel(file));
+        let found = in_world(file, "", 1);
+        (expected.join().unwrap(), found)
+    });
+    assert!(expected.matches("## ").count() >= at_least && !expected.contains("Traceback"), "{expected}");
+
+    let pairs = expected.split("## ").zip(found.split("## ")).filter(|(expected, found)| expected != found);
+    let differences: Vec<String> =
+        pairs.map(|(expected, found)| format!("kernel: {expected}world: {found}")).collect();
+    assert!(expected == found, "{}", differences.concat());
+}
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
+fn sockets_behave_as_those_of_the_kernel() {
+    compare("sockets.py", 50);
+}
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
+fn files_timers_and_signals_behave_as_those_of_the_kernel() {
+    compare("files.py", 20);
+}
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
+fn a_power_cut_leaves_exactly_what_was_synced() {
+    for seed in 0..tiers::scaled(1, 30) {
+        assert_eq!(in_world("disk.py", "40", seed), "had something to lose\n", "seed {seed}");
+    }
+}

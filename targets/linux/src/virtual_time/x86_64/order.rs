@@ -1,0 +1,96 @@
+//! Chooses which thread of a sandbox runs.
+
+use super::thread::Thread;
+use crate::virtual_time::RESOLUTION;
+use history::Rng;
+
+/// The calls by which a thread can affect others. Only they count as chances for a change, so that the order does not depend
+/// on how many files a program opens while it starts.
+const VISIBLE: [i64; 12] = [
+    libc::SYS_futex,
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_pwrite64,
+    libc::SYS_sendto,
+    libc::SYS_sendmsg,
+    libc::SYS_recvfrom,
+    libc::SYS_fsync,
+    libc::SYS_fdatasync,
+    libc::SYS_rename,
+    libc::SYS_renameat,
+    libc::SYS_kill,
+];
+
+/// At one of so many such calls, the thread gets another priority.
+const CALLS_PER_CHANGE: u64 = 100;
+
+/// How often threads are delayed, and for how long: all powers of two from the resolution on are equally likely.
+#[derive(Debug, Clone, Copy)]
+pub struct Delays {
+    calls_per_delay: u64,
+    doublings: u64,
+}
+
+impl Delays {
+    /// What a machine with other work does: up to 5 ms, rarely.
+    pub const USUAL: Delays = Delays { calls_per_delay: 500, doublings: 9 };
+    /// Up to 80 ms, often.
+    pub const HARSH: Delays = Delays { calls_per_delay: 20, doublings: 13 };
+}
+
+/// With `delays`, the ready thread with the highest priority runs, and priorities change at a few points, as in PCT (Burckhardt
+/// and others, 2010). So a thread can fall far behind the others. Without them, a random thread runs until it waits.
+#[derive(Debug)]
+pub struct Order {
+    pub rng: Rng,
+    pub delays: Option<Delays>,
+}
+
+/// What happens to a thread before a call.
+pub enum Interruption {
+    /// Another one runs first.
+    Yield,
+    /// It waits for so many nanoseconds.
+    Delay(u64),
+}
+
+impl Order {
+    pub fn new_priority(&mut self) -> u64 {
+        if self.delays.is_some() { self.rng.bits() } else { 0 }
+    }
+
+    /// Returns the place of the thread that runs next; `None` if none is ready.
+    pub fn choose(&mut self, threads: &[Thread]) -> Option<usize> {
+        let mut ready = threads.iter().enumerate().filter(|(_, thread)| thread.is_ready);
+        if let Some((place, _)) = ready.clone().find(|(_, thread)| thread.is_urgent) {
+            return Some(place);
+        }
+        if self.delays.is_some() {
+            return ready.max_by_key(|(_, thread)| thread.priority).map(|(place, _)| place);
+        }
+
+        let count = ready.clone().count() as u64;
+        ready.nth(if count > 1 { self.rng.below(count) as usize } else { 0 }).map(|(place, _)| place)
+    }
+
+    /// Decides whether the running thread is interrupted before the call with this number.
+    pub fn interruption(
+        &mut self,
+        thread: &mut Thread,
+        number: i64,
+        others: &[Thread],
+    ) -> Option<Interruption> {
+        let delays = self.delays.filter(|_| VISIBLE.contains(&number))?;
+        if self.rng.below(delays.calls_per_delay) == 0 {
+            return Some(Interruption::Delay(RESOLUTION << self.rng.between(0, delays.doublings)));
+        }
+
+        if self.rng.below(CALLS_PER_CHANGE) == 0 {
+            thread.priority = self.rng.bits();
+        }
+        others
+            .iter()
+            .any(|other| other.is_ready && other.priority > thread.priority)
+            .then_some(Interruption::Yield)
+    }
+}

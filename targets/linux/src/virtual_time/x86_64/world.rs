@@ -1,0 +1,404 @@
+//! Machines in one virtual time, with a network between them. Each runs one sandbox at a time.
+//!
+//! The first machine is the controller. Its program starts those of the others, and injects their faults, by [`Request`]s.
+
+use super::launch::Interior;
+use super::machine::{CrashPoints, Files, Machine, Shared};
+use super::network::Network;
+use super::order::Delays;
+use super::thread::NEVER;
+use super::tracee::Tracee;
+use super::{Sandbox, Supervisor};
+use crate::clock::{ClockChange, ClockOffset, ClockShifts};
+use crate::disk::internal::Mirror;
+use crate::virtual_time::layout::{Layout, RUN};
+use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_of};
+use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
+use crate::world_mark::VARIABLE;
+use history::Rng;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long each machine has run at the beginning, times its number plus one. So monotonic clocks cannot be compared.
+const UPTIME: u64 = 1_000_000_000_000;
+/// The longest time before a program begins. Otherwise the timers of all nodes would expire together.
+const LONGEST_START: u64 = 5_000_000;
+/// How long a machine stands still at a crash point. The controller injects its fault in this time.
+const HOLD: u64 = 20_000_000;
+/// So many recorded packets fit into the room for an answer.
+const PACKETS_PER_ANSWER: usize = 5_000;
+/// How many machines run in one call of [`World::advance`], at most.
+const STEPS: usize = 256;
+
+/// A test in virtual time. All its processes are killed when this is dropped.
+#[derive(Debug)]
+pub struct World {
+    hosts: BTreeMap<Host, HostState>,
+    shared: Rc<RefCell<Shared>>,
+    layout: Layout,
+    now: u64,
+    rng: Rng,
+    starts: u32,
+    /// Until when threads of nodes are delayed harshly.
+    harsh_until: u64,
+    inexact: Option<String>,
+    supervisor: Supervisor,
+}
+
+/// A machine, which outlasts the programs on it.
+#[derive(Debug, Default)]
+struct HostState {
+    name: String,
+    sandbox: Option<Sandbox>,
+    log: Option<File>,
+    /// When the sandbox runs next unless something arrives, and when it may run at the earliest.
+    due: u64,
+    earliest: u64,
+    is_paused: bool,
+    is_off: bool,
+    /// How far its time of day is ahead, and whether that was set since its program began.
+    clock: ClockOffset,
+    was_clock_set: bool,
+    /// How its last program has ended, and the thread of the controller that waits for that.
+    exit: Option<i32>,
+    waiter: Option<Tracee>,
+}
+
+impl HostState {
+    fn next_run(&self) -> u64 {
+        if self.sandbox.is_none() || self.is_paused || self.is_off {
+            NEVER
+        } else {
+            self.due.max(self.earliest)
+        }
+    }
+}
+
+impl World {
+    /// Starts the controller, which does nothing before [`World::advance`]. All random choices come from `rng`.
+    ///
+    /// # Errors
+    /// If this machine does not allow it: why.
+    pub fn start(layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
+        let network = Network::new(layout.control_port, rng.split("network"))
+            .map_err(|error| format!("epoll: {error}"))?;
+        let shared = Shared {
+            network,
+            files: Files::new(rng.split("disks")),
+            crash_points: CrashPoints::new(rng.split("crash points")),
+        };
+        let mut world = World {
+            hosts: BTreeMap::new(),
+            shared: Rc::new(RefCell::new(shared)),
+            layout,
+            now: 0,
+            rng,
+            starts: 0,
+            harsh_until: 0,
+            inexact: None,
+            supervisor: Supervisor::new()?,
+        };
+        world.start_program(CONTROLLER, "controller".to_owned(), command, Vec::new())?;
+        Ok(world)
+    }
+
+    /// Returns the virtual time since the beginning.
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.now)
+    }
+
+    /// Returns why another run with the same seed may differ, if it may.
+    pub fn inexact(&self) -> Option<String> {
+        self.inexact.clone()
+    }
+
+    /// Sends a signal to the first process of the controller.
+    pub fn signal(&mut self, signal: i32) {
+        self.wake(CONTROLLER).sandbox.iter_mut().for_each(|sandbox| sandbox.signal_first(signal));
+    }
+
+    /// Runs the machines for a moment, and adds what the controller prints to `output`. Returns its status once it has ended.
+    ///
+    /// # Errors
+    /// If a program does something that cannot be followed: which one, and what.
+    pub fn advance(&mut self, output: &mut Output) -> Result<Option<ExitStatus>, String> {
+        for _ in 0..STEPS {
+            let (due, host) =
+                self.hosts.iter().map(|(host, it)| (it.next_run(), *host)).min().unwrap_or((NEVER, 0));
+            let arrival = self.shared.borrow().network.due();
+            if arrival.min(due) == NEVER {
+                return Err("all programs wait for each other".to_owned());
+            }
+            self.now = self.now.max(arrival.min(due));
+            self.shared.borrow_mut().network.now = self.now;
+
+            if arrival <= due {
+                self.shared.borrow_mut().network.deliver();
+            } else {
+                self.run(host, output).map_err(|why| format!("{}: {why}", self.hosts[&host].name))?;
+            }
+            let woken = std::mem::take(&mut self.shared.borrow_mut().network.woken);
+            woken.into_iter().for_each(|host| _ = self.wake(host));
+
+            if let Some(status) = self.hosts[&CONTROLLER].exit {
+                return Ok(Some(ExitStatus::from_raw(status)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a machine, and lets its program look at what changes.
+    fn wake(&mut self, host: Host) -> &mut HostState {
+        let state = self.hosts.entry(host).or_default();
+        state.due = state.due.min(self.now);
+        state
+    }
+
+    /// Runs the program of a machine until all its threads wait.
+    fn run(&mut self, host: Host, of_controller: &mut Output) -> Result<(), String> {
+        let (now, uptime) = (self.now, UPTIME * (u64::from(host) + 1));
+        let Some(state @ HostState { sandbox: Some(_), .. }) = self.hosts.get_mut(&host) else {
+            return Ok(());
+        };
+        let Some(sandbox) = &mut state.sandbox else { return Ok(()) };
+
+        // No two real machines show the same nanosecond, and programs seed their random numbers with it.
+        let wall_offset = (self.layout.epoch - uptime + 97 * u64::from(host))
+            .saturating_add_signed(state.clock.ahead(now as i64));
+        let delays = if now < self.harsh_until { Delays::HARSH } else { Delays::USUAL };
+        sandbox.order.delays = (host != CONTROLLER).then_some(delays);
+
+        let mut own = Output::default();
+        let result = sandbox.run(
+            Clocks { monotonic: uptime + now, wall_offset },
+            if host == CONTROLLER { of_controller } else { &mut own },
+        )?;
+        if let Some(log) = &mut state.log {
+            log.write_all(&own.data).map_err(|error| format!("cannot write its log: {error}"))?;
+        }
+        self.inexact =
+            self.inexact.take().or_else(|| Some(format!("on {}, {}", state.name, sandbox.inexact()?)));
+        self.shared.borrow_mut().network.woken.remove(&host);
+
+        let Some(machine) = &mut sandbox.machine else { return Ok(()) };
+        let requests = std::mem::take(&mut machine.requests);
+        if std::mem::take(&mut machine.is_held) {
+            state.earliest = now + HOLD;
+        }
+        match result {
+            State::Waiting(NEVER) => state.due = NEVER,
+            State::Waiting(deadline) => {
+                state.due = deadline.saturating_sub(uptime).max(now + 1).next_multiple_of(RESOLUTION)
+            }
+            State::Exited(status) => self.end_program(host, status.into_raw()),
+        }
+
+        for (thread, request) in requests {
+            let request = serde_json::from_slice(&request).map_err(|error| error.to_string());
+            let answer = request.and_then(|request| self.execute(request, thread)).transpose();
+            answer.into_iter().for_each(|answer| self.answer(thread, &answer));
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, thread: Tracee, answer: &Result<Answer, String>) {
+        let answer = serde_json::to_vec(answer).unwrap_or_default();
+        self.wake(CONTROLLER).sandbox.iter_mut().for_each(|sandbox| sandbox.answer(thread, &answer));
+    }
+
+    /// Starts the program of a machine, and returns its process id.
+    fn start_program(
+        &mut self,
+        host: Host,
+        name: String,
+        command: Vec<OsString>,
+        variables: Vec<(OsString, OsString)>,
+    ) -> Result<i32, String> {
+        let mut rng = self.rng.split(&format!("{host} {}", self.starts));
+        // Programs make ids from their process id, and the controller tells the programs of a node apart by it.
+        let pid = 100 + self.starts * 150 % 29_000;
+        self.starts += 1;
+
+        let usual =
+            if host == CONTROLLER { &self.layout.controller_environment } else { &self.layout.environment };
+        let mut environment: BTreeMap<_, _> = usual.iter().cloned().collect();
+        environment.extend(variables.into_iter().chain([(VARIABLE.into(), "1".into())]));
+        let (data, visible) = (self.layout.run.clone(), self.layout.visible.clone());
+        let program = Program { command, environment: environment.into_iter().collect(), data, visible, pid };
+
+        let has_disks = !self.shared.borrow().files.disks.is_empty() || host == CONTROLLER;
+        let interior = Interior {
+            layout: &self.layout,
+            name: &name,
+            address: address_of(host),
+            has_disks,
+            joins_output: host != CONTROLLER,
+        };
+        let mut sandbox = self.supervisor.spawn_inside(&program, Some(&interior), &rng)?;
+        sandbox.machine = Some(Machine::new(host, Rc::clone(&self.shared)));
+        sandbox.booted = self.layout.epoch;
+        self.shared.borrow_mut().network.set_power(host, true);
+
+        let earliest = (self.now + rng.below(LONGEST_START)).next_multiple_of(RESOLUTION);
+        let state = self.wake(host);
+        *state =
+            HostState { name, sandbox: Some(sandbox), earliest, clock: state.clock, ..HostState::default() };
+        Ok(pid as i32)
+    }
+
+    /// Kills what is left of the program of a machine, which has ended with this status of wait(2).
+    fn end_program(&mut self, host: Host, status: i32) {
+        let state = self.wake(host);
+        if state.sandbox.take().is_none() {
+            return;
+        }
+        (state.exit, state.log) = (Some(status), None);
+
+        let waiter = state.waiter.take();
+        self.shared.borrow_mut().network.collect();
+        waiter.into_iter().for_each(|waiter| self.answer(waiter, &Ok(Answer::Exited(status))));
+    }
+
+    /// Executes a request of a thread of the controller. Returns the answer, unless that comes later.
+    fn execute(&mut self, request: Request, thread: Tracee) -> Result<Option<Answer>, String> {
+        Ok(Some(match request {
+            Request::Start { host, name, command, environment, log } => {
+                let log = File::options().append(true).create(true).open(self.outside(&log)?);
+                let log = log.map_err(|error| format!("cannot open its log: {error}"))?;
+                let pid = self.start_program(host, name, command, environment)?;
+                self.wake(host).log = Some(log);
+                Answer::Started(pid)
+            }
+            Request::Wait(host) => {
+                let state = self.hosts.entry(host).or_default();
+                state.waiter = state.exit.is_none().then_some(thread);
+                return Ok(state.exit.map(Answer::Exited));
+            }
+            Request::Signal(host, signal) => {
+                self.send_signal(host, signal);
+                Answer::Done
+            }
+            Request::IsPaused(host) => {
+                let state = self.hosts.get(&host).filter(|state| state.sandbox.is_some());
+                Answer::Paused(state.map(|state| state.is_paused))
+            }
+            Request::SetPower(host, is_on) => {
+                self.shared.borrow_mut().network.set_power(host, is_on);
+                self.wake(host).is_off = !is_on;
+                Answer::Done
+            }
+            Request::ChangeClock(host, change) => self.change_clock(host, change)?,
+            Request::Mount(host, directory) => {
+                let disk = Mirror::new(&self.outside(&directory)?).map_err(|error| error.to_string())?;
+                self.shared.borrow_mut().files.disks.insert(host, disk);
+                Answer::Done
+            }
+            Request::DelayThreads(time) => {
+                self.harsh_until = self.now.saturating_add(time.as_nanos() as u64);
+                Answer::Done
+            }
+            Request::Reseed(seed) => {
+                self.reseed(Rng::new(seed));
+                Answer::Done
+            }
+            other => self.shared.borrow_mut().execute(other)?,
+        }))
+    }
+
+    fn send_signal(&mut self, host: Host, signal: i32) {
+        match signal {
+            libc::SIGKILL => self.end_program(host, libc::SIGKILL),
+            libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
+            _ => self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal(signal)),
+        }
+    }
+
+    /// Returns the path that a file of the run has outside.
+    fn outside(&self, inside: &Path) -> Result<PathBuf, String> {
+        let relative =
+            inside.strip_prefix(RUN).map_err(|_| format!("{} is no file of the run", inside.display()))?;
+        Ok(self.layout.run.join(relative))
+    }
+
+    fn change_clock(&mut self, host: Host, change: ClockChange) -> Result<Answer, String> {
+        let (now, state) = (self.now as i64, self.wake(host));
+        let shifts = |clock: ClockOffset| ClockShifts {
+            wall: clock.shift(now),
+            monotonic: ClockOffset::default().shift(now),
+        };
+
+        // A new program has had the wrong time from its beginning. The controller sets it again, and compares it with the true one.
+        let before = if state.was_clock_set { state.clock } else { ClockOffset::default() };
+        state.clock = state.clock.changed(now, change, false).map_err(|error| error.to_string())?;
+        state.was_clock_set = true;
+        Ok(Answer::Clocks(shifts(before), shifts(state.clock)))
+    }
+
+    fn reseed(&mut self, rng: Rng) {
+        for (host, state) in &mut self.hosts {
+            state.sandbox.iter_mut().for_each(|sandbox| sandbox.reseed_all(&rng.split(&host.to_string())));
+        }
+        let shared = &mut *self.shared.borrow_mut();
+        shared.network.reseed(rng.split("network"));
+        shared.crash_points.rng = rng.split("crash points");
+        (shared.files.rng, self.rng) = (rng.split("disks"), rng);
+    }
+}
+
+impl Shared {
+    /// Executes a request that concerns only the network, a disk or the crash points.
+    fn execute(&mut self, request: Request) -> Result<Answer, String> {
+        let network = &mut self.network;
+        Ok(match request {
+            Request::SetFaults(links) => {
+                links.into_iter().for_each(|(ends, faults)| network.set_faults(ends, faults));
+                Answer::Done
+            }
+            Request::Traffic(links) => {
+                Answer::Traffic(links.into_iter().map(|ends| network.counts(ends)).collect())
+            }
+            Request::TakePackets => {
+                let count = network.traced.len().min(PACKETS_PER_ANSWER);
+                Answer::Packets(network.now, network.traced.drain(..count).collect())
+            }
+            Request::ResetConnections { host, with_controller } => {
+                Answer::Count(network.reset_connections(host, with_controller))
+            }
+
+            Request::SetDiskModel(host, model) => {
+                self.with_disk(host, |disk| disk.set_model(model).map(|()| Answer::Done))?
+            }
+            Request::CutPower(host, tear) => Answer::Cut(self.with_disk(host, |disk| disk.cut_power(tear))?),
+            Request::Disk(host, faults) => self.with_disk(host, |disk| {
+                disk.faults = faults.unwrap_or(disk.faults);
+                Ok(Answer::Disk(disk.all_counters()))
+            })?,
+
+            Request::Await(points) => {
+                self.crash_points.set(points);
+                Answer::Done
+            }
+            Request::TakeReached => Answer::Reached(std::mem::take(&mut self.crash_points.reached)),
+            other => return Err(format!("this request has no handler; please report this bug: {other:?}")),
+        })
+    }
+
+    fn with_disk<T>(
+        &mut self,
+        host: Host,
+        act: impl FnOnce(&mut Mirror) -> io::Result<T>,
+    ) -> Result<T, String> {
+        let disk = self.files.disks.get_mut(&host).ok_or("the node has an ordinary disk, not a lossy one")?;
+        disk.set_time(Duration::from_nanos(self.network.now))
+            .and_then(|()| act(disk))
+            .map_err(|error| error.to_string())
+    }
+}

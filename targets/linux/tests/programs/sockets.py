@@ -1,0 +1,523 @@
+"""Small programs with sockets. Each must print the same on the kernel and in a world."""
+
+import asyncio
+import hashlib
+import http.server
+import os
+import select
+import signal
+import socket
+import struct
+import threading
+import urllib.request
+from socket import AF_INET, AF_INET6, IPPROTO_IPV6, IPPROTO_TCP, SOCK_DGRAM, SOL_SOCKET
+
+from runner import attempt, events, later, listener, main, pair, program, settle
+
+LARGE = bytes(range(251)) * 40_000
+
+
+def unused_address():
+    with listener() as server:
+        return server.getsockname()
+
+
+def reset(connection):
+    connection.setsockopt(SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    connection.close()
+    settle()
+
+
+def read_all(connection):
+    return b"".join(iter(lambda: connection.recv(1 << 16), b""))
+
+
+def datagrams():
+    sender, receiver = socket.socket(AF_INET, SOCK_DGRAM), socket.socket(AF_INET, SOCK_DGRAM)
+    receiver.bind(("127.0.0.1", 0))
+    return sender, receiver, receiver.getsockname()
+
+
+@program
+def both_ends_know_both_addresses():
+    a, b = pair()
+    print(a.getsockname() == b.getpeername(), a.getpeername() == b.getsockname(), a.getsockname()[0])
+
+
+@program
+def a_new_socket():
+    new = socket.socket()
+    print(new.getsockname(), attempt(new.getpeername), attempt(new.recv, 1), attempt(new.send, b"x"))
+    print(attempt(new.shutdown, socket.SHUT_RDWR), attempt(new.accept))
+
+
+@program
+def a_socket_tells_its_kind():
+    for made in [socket.socket(), socket.socket(AF_INET6, SOCK_DGRAM), listener()]:
+        names = [socket.SO_TYPE, socket.SO_DOMAIN, socket.SO_PROTOCOL, socket.SO_ACCEPTCONN]
+        print([made.getsockopt(SOL_SOCKET, name) for name in names])
+
+
+@program
+def options_are_kept_and_inherited():
+    server = listener()
+    server.setsockopt(IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    server.setsockopt(SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    server.setsockopt(SOL_SOCKET, socket.SO_SNDBUF, 50_000)
+    for end in [socket.create_connection(server.getsockname()), server.accept()[0]]:
+        print(end.getsockopt(IPPROTO_TCP, socket.TCP_NODELAY), end.getsockopt(SOL_SOCKET, socket.SO_KEEPALIVE))
+    print(server.getsockopt(SOL_SOCKET, socket.SO_SNDBUF))
+
+
+@program
+def the_state_of_a_connection():
+    a, b = pair()
+    print(a.getsockopt(IPPROTO_TCP, socket.TCP_INFO, 1), listener().getsockopt(IPPROTO_TCP, socket.TCP_INFO, 1))
+    b.close()
+    settle()
+    print(a.getsockopt(IPPROTO_TCP, socket.TCP_INFO, 1))
+
+
+@program
+def a_refused_socket_can_connect_later():
+    address, client = unused_address(), socket.socket()
+    print(attempt(client.connect, address))
+    with socket.create_server(address):
+        print(attempt(client.connect, address), attempt(client.connect, address))
+
+
+@program
+def a_refusal_without_waiting():
+    client = socket.socket()
+    client.setblocking(False)
+    print(attempt(client.connect, unused_address()))
+    settle()
+    print(events(client), [client.getsockopt(SOL_SOCKET, socket.SO_ERROR) for _ in range(2)], events(client))
+
+
+@program
+def a_connection_without_waiting():
+    server, client = listener(), socket.socket()
+    client.setblocking(False)
+    print(attempt(client.connect, server.getsockname()))
+    select.select([], [client], [])
+    print(events(client), [attempt(client.connect, server.getsockname()) for _ in range(2)], attempt(client.recv, 1))
+
+
+@program
+def a_port_in_use():
+    server, other = listener(), socket.socket()
+    other.setsockopt(SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    print(attempt(other.bind, server.getsockname()), attempt(other.bind, ("", server.getsockname()[1])))
+    print(attempt(other.bind, ("127.0.0.2", server.getsockname()[1])), attempt(other.bind, ("127.0.0.3", 0)))
+
+
+@program
+def only_one_of_two_bound_sockets_can_listen():
+    address, both = unused_address(), [socket.socket(), socket.socket()]
+    for one in both:
+        one.setsockopt(SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        one.bind(address)
+    print([attempt(one.listen) for one in both])
+
+
+@program
+def an_address_of_another_machine():
+    print(attempt(socket.socket().bind, ("192.0.2.1", 0)))
+
+
+@program
+def a_closed_port_is_free_at_once():
+    server = listener()
+    address = server.getsockname()
+    server.close()
+    print(attempt(socket.socket().bind, address))
+
+
+@program
+def listeners_share_a_port():
+    address = unused_address()
+    servers = [socket.create_server(address, reuse_port=True, backlog=64) for _ in range(2)]
+    clients = [socket.create_connection(address) for _ in range(40)]
+    settle()
+    print(len(clients), [events(server) for server in servers])
+
+
+@program
+def a_listener_is_only_ever_readable():
+    server = listener()
+    server.setblocking(False)
+    print(events(server), attempt(server.accept), attempt(server.recv, 1))
+    clients = [socket.create_connection(server.getsockname()) for _ in range(2)]
+    settle()
+    print([(events(server), server.accept()[1] == client.getsockname()) for client in clients], events(server))
+
+
+@program
+def each_connection_wakes_an_edge_triggered_listener():
+    server, poll, clients = listener(), select.epoll(), []
+    poll.register(server, select.EPOLLIN | select.EPOLLET)
+    for _ in range(3):
+        clients.append(socket.create_connection(server.getsockname()))
+        print(len(poll.poll(1)), len(poll.poll(0.05)))
+
+
+@program
+def a_full_backlog_leaves_callers_waiting():
+    server, clients = listener(backlog=1), []
+    for _ in range(3):
+        clients.append(socket.socket())
+        clients[-1].settimeout(0.3)
+        print(attempt(clients[-1].connect, server.getsockname()))
+
+
+@program
+def data_and_its_end_wait_to_be_accepted():
+    server = listener()
+    with socket.create_connection(server.getsockname()) as client:
+        client.sendall(b"early")
+    settle()
+    print(read_all(server.accept()[0]))
+
+
+@program
+def closing_a_listener_resets_what_waits():
+    server = listener()
+    client = socket.create_connection(server.getsockname())
+    settle()
+    server.close()
+    print(attempt(client.recv, 1))
+
+
+@program
+def shutting_down_a_listener_ends_accept():
+    server = listener()
+    later(server.shutdown, socket.SHUT_RDWR)
+    print(attempt(server.accept))
+
+
+@program
+def ipv4_reaches_a_listener_of_both_families():
+    server = socket.create_server(("::", 0), family=AF_INET6, dualstack_ipv6=True)
+    with socket.create_connection(("127.0.0.1", server.getsockname()[1])):
+        accepted, peer = server.accept()
+        print(peer[0], accepted.getsockname()[0])
+
+
+@program
+def ipv4_does_not_reach_a_listener_of_ipv6():
+    server = socket.socket(AF_INET6)
+    server.setsockopt(IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+    server.bind(("::", 0))
+    server.listen()
+    address = ("127.0.0.1", server.getsockname()[1])
+    print(attempt(socket.socket().connect, address), attempt(socket.socket().bind, address))
+
+
+@program
+def the_unspecified_address_is_this_machine():
+    server = listener("0.0.0.0")
+    print(socket.create_connection(server.getsockname()).getpeername()[0])
+
+
+@program
+def one_direction_ends():
+    a, b = pair()
+    a.shutdown(socket.SHUT_WR)
+    settle()
+    print(events(a), events(b), b.recv(1), b.send(b"back"), a.recv(9), attempt(a.send, b"x"))
+
+
+@program
+def both_directions_end():
+    a, b = pair()
+    for end in [a, b]:
+        end.sendall(b"last")
+        end.shutdown(socket.SHUT_WR)
+    settle()
+    print(events(a), read_all(a), read_all(b), a.getsockname()[0])
+
+
+@program
+def a_write_after_the_other_end_is_closed():
+    a, b = pair()
+    b.close()
+    settle()
+    print(events(a), a.send(b"x"))
+    settle()
+    print(events(a), a.recv(1), attempt(a.send, b"x"), attempt(a.send, b"x"))
+
+
+@program
+def a_broken_pipe_has_its_signal():
+    signal.signal(signal.SIGPIPE, lambda *_: print("signal"))
+    a, b = pair()
+    reset(b)
+    for flags in [0, socket.MSG_NOSIGNAL, 0]:
+        print(attempt(a.send, b"x", flags))
+
+
+@program
+def a_reset_is_reported_once():
+    a, b = pair()
+    reset(b)
+    print(events(a), attempt(a.recv, 1), attempt(a.recv, 1), events(a), attempt(a.getpeername))
+
+
+@program
+def closing_with_unread_data_resets():
+    a, b = pair()
+    a.sendall(b"unread")
+    settle()
+    b.close()
+    print(attempt(a.recv, 1))
+
+
+@program
+def data_before_a_reset_can_be_read():
+    a, b = pair()
+    b.sendall(b"data")
+    settle()
+    reset(b)
+    print(attempt(a.recv, 9), attempt(a.recv, 9))
+
+
+@program
+def a_reset_ends_a_waiting_read():
+    a, b = pair()
+    later(reset, b)
+    print(attempt(a.recv, 1))
+
+
+@program
+def a_copy_keeps_a_connection_open():
+    a, b = pair()
+    copy = b.dup()
+    b.close()
+    settle()
+    print(events(a))
+    copy.close()
+    print(a.recv(1))
+
+
+@program
+def a_killed_process_closes_its_connections():
+    a, b = pair()
+    if (child := os.fork()) == 0:
+        b.sendall(b"from the child")
+        signal.pause()
+    b.close()
+    print(a.recv(99))
+    os.kill(child, signal.SIGKILL)
+    print(a.recv(99))
+
+
+@program
+def a_connection_is_passed_to_another_socket():
+    (a, b), (left, right) = pair(), socket.socketpair()
+    socket.send_fds(left, [b"x"], [b.fileno()])
+    b.close()
+    passed = socket.socket(fileno=socket.recv_fds(right, 1, 1)[1][0])
+    a.sendall(b"still")
+    print(passed.family.name, passed.recv(9), passed.getpeername() == a.getsockname())
+
+
+@program
+def one_blocking_write_sends_everything():
+    a, b = pair()
+    thread = threading.Thread(target=lambda: (print(os.write(a.fileno(), LARGE)), a.close()))
+    thread.start()
+    settle()
+    print(read_all(b) == LARGE)
+
+
+@program
+def a_reader_that_does_not_read_stops_the_writer():
+    a, b = pair()
+    a.setblocking(False)
+    sent = 0
+    while select.select([], [a], [], 0.3)[1]:
+        sent += a.send(LARGE[sent:][:100_000])
+    print(0 < sent < len(LARGE), events(a))
+    a.close()
+    print(read_all(b) == LARGE[:sent])
+
+
+@program
+def one_read_waits_for_everything():
+    a, b = pair()
+    later(a.sendall, LARGE)
+    print(hashlib.sha256(b.recv(len(LARGE), socket.MSG_WAITALL)).hexdigest())
+
+
+@program
+def a_read_of_everything_ends_with_the_stream():
+    a, b = pair()
+    a.sendall(b"short")
+    later(a.close)
+    print(b.recv(99, socket.MSG_WAITALL))
+
+
+@program
+def peeking_leaves_the_data():
+    a, b = pair()
+    later(a.sendall, b"abc")
+    print(b.recv(2, socket.MSG_PEEK), b.recv(9), attempt(b.recv, 9, socket.MSG_DONTWAIT))
+
+
+@program
+def buffers_are_gathered_and_scattered():
+    (a, b), buffers = pair(), [bytearray(2), bytearray(4)]
+    print(a.sendmsg([b"ab", b"", b"cd"]), os.writev(a.fileno(), [b"e", b"f"]))
+    settle()
+    print(b.recvmsg_into(buffers), buffers)
+
+
+@program
+def a_stream_has_no_sender():
+    a, b = pair()
+    a.sendall(b"x")
+    print(b.recvfrom(1))
+
+
+@program
+def a_file_is_sent():
+    a, b = pair()
+    with open("file", "wb+") as file:
+        file.write(LARGE)
+        file.seek(0)
+        thread = later(lambda: (a.sendfile(file), a.close()))
+        print(read_all(b) == LARGE)
+        thread.join()
+
+
+@program
+def reads_and_accepts_have_time_limits():
+    for waiting, wait in [(pair(), lambda it: it[0].recv(1)), ([listener()], lambda it: it[0].accept())]:
+        waiting[0].setsockopt(SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("ll", 0, 200_000))
+        print(attempt(wait, waiting))
+
+
+@program
+def a_write_has_a_time_limit():
+    a, _b = pair()
+    a.setsockopt(SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", 0, 300_000))
+    print(0 < a.send(LARGE * 3) < 3 * len(LARGE))
+
+
+@program
+def a_signal_interrupts_accept_unless_it_restarts():
+    server = listener()
+    for interrupts in [True, False]:
+        order = []
+        signal.signal(signal.SIGALRM, lambda *_, order=order: order.append("handler"))
+        signal.siginterrupt(signal.SIGALRM, interrupts)
+        signal.setitimer(signal.ITIMER_REAL, 0.1)
+        address = server.getsockname()
+        connect = threading.Timer(0.5, lambda order=order, to=address: (order.append("connect"), socket.create_connection(to)))
+        connect.start()
+        server.accept()
+        connect.join()
+        print(order)
+
+
+@program
+def datagrams_keep_their_bounds():
+    sender, receiver, address = datagrams()
+    print([sender.sendto(data, address) for data in [b"one", b"", b"three"]])
+    print([receiver.recv(9) for _ in range(3)], events(receiver))
+
+
+@program
+def a_datagram_is_answered():
+    sender, receiver, address = datagrams()
+    later(sender.sendto, b"ping", address)
+    data, origin = receiver.recvfrom(9)
+    receiver.sendto(data.upper(), origin)
+    print(origin[0], sender.getsockname()[0], sender.recvfrom(9) == (b"PING", address))
+
+
+@program
+def a_long_datagram_is_cut():
+    sender, receiver, address = datagrams()
+    sender.sendmsg([b"0123", b"456"], [], 0, address)
+    print(receiver.recv(2, socket.MSG_PEEK), receiver.recvmsg(3)[:3], attempt(receiver.recv, 9, socket.MSG_DONTWAIT))
+
+
+@program
+def datagrams_that_cannot_be_sent():
+    sender, _receiver, address = datagrams()
+    print(attempt(sender.send, b"x"), attempt(sender.sendto, bytes(70_000), address), attempt(sender.listen))
+
+
+@program
+def a_connected_datagram_socket_learns_of_a_closed_port():
+    sender, receiver, address = datagrams()
+    receiver.close()
+    sender.connect(address)
+    sender.send(b"x")
+    print(sender.getsockname()[0], attempt(sender.recv, 1), attempt(sender.recv, 1, socket.MSG_DONTWAIT))
+
+
+@program
+def a_connected_datagram_socket_ignores_others():
+    sender, receiver, address = datagrams()
+    sender.bind(("127.0.0.1", 0))
+    receiver.connect(sender.getsockname())
+    socket.socket(AF_INET, SOCK_DGRAM).sendto(b"other", address)
+    sender.sendto(b"peer", address)
+    print(os.read(receiver.fileno(), 9))
+
+
+@program
+def tcp_and_udp_have_their_own_ports():
+    server = listener()
+    print(attempt(socket.socket(AF_INET, SOCK_DGRAM).bind, server.getsockname()))
+
+
+@program
+def names_and_interfaces():
+    print(socket.getaddrinfo("localhost", 80, AF_INET, socket.SOCK_STREAM)[0][4], socket.if_nametoindex("lo"))
+
+
+@program
+def unix_sockets_are_left_alone():
+    server, client = socket.socket(socket.AF_UNIX), socket.socket(socket.AF_UNIX)
+    server.bind("path")
+    server.listen()
+    later(lambda: (client.connect("path"), client.sendall(b"x")))
+    print(server.accept()[0].recv(1), client.getpeername(), server.getsockopt(SOL_SOCKET, socket.SO_DOMAIN))
+
+
+@program
+def a_server_with_threads():
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + self.path.encode())
+
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    print([opener.open(f"http://127.0.0.1:{server.server_port}/{number}").read() for number in range(5)])
+
+
+@program
+def a_server_with_an_event_loop():
+    async def serve(reader, writer):
+        writer.write((await reader.read()).upper())
+        writer.close()
+
+    async def ask(address, text):
+        reader, writer = await asyncio.open_connection(*address)
+        writer.write(text * 50_000)
+        writer.write_eof()
+        return await reader.read() == text.upper() * 50_000
+
+    async def both():
+        address = (await asyncio.start_server(serve, "127.0.0.1")).sockets[0].getsockname()
+        print(await asyncio.gather(*(ask(address, b"text %d" % number) for number in range(8))))
+
+    asyncio.run(both())
+
+
+main()
