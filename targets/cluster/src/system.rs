@@ -148,6 +148,12 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Err(format!("there is no fault {name}"))))
     }
 
+    /// Returns the system calls for which a trigger waits; `None` if it waits for something else.
+    #[doc(hidden)]
+    fn crash_point(&self, _trigger: MessageKind) -> Option<history::internal::CrashPoint> {
+        None
+    }
+
     /// Returns the triggers of the user that this line of a node's log sets off.
     fn triggers_in(&self, _line: &str) -> Vec<MessageKind> {
         Vec::new()

@@ -82,7 +82,7 @@ impl ClusterState {
             prepare(&config)?;
 
             let (system, hosts) = (Arc::clone(&system), Arc::clone(&hosts));
-            let log = node_directory.join("node.log");
+            let log = node_directory.join(crate::node::LOG);
             let node = Node::new(config, log, system, hosts, Arc::clone(&control), events.clone());
             nodes.insert(*id, Arc::new(node));
         }

@@ -52,6 +52,8 @@ pub use platforms::docker::{
 #[doc(hidden)]
 pub use platforms::docker::{ComposeRun, compose_files};
 pub use platforms::netns::netns_ability;
+#[doc(hidden)]
+pub use platforms::simulated::SimulatedPlatform;
 #[cfg(feature = "ssh")]
 pub use platforms::ssh::{self, platform::SshPlatform};
 pub use run_id::LABEL as DOCKER_LABEL;
@@ -70,6 +72,10 @@ pub type LocalCluster = LiveCluster<platforms::local::LocalPlatform>;
 
 /// The cluster of `--on netns`: processes on this machine, each in its own network, UTS, mount and PID namespaces.
 pub type NetnsCluster = LiveCluster<platforms::netns::NetnsPlatform>;
+
+/// The cluster of `--on sim` for servers: machines in virtual time, of which this process is the controller.
+#[doc(hidden)]
+pub type SimulatedCluster = LiveCluster<SimulatedPlatform>;
 
 /// The cluster of `--on docker`: a container on this machine for every node.
 pub type DockerCluster = LiveCluster<DockerPlatform>;

@@ -256,6 +256,11 @@ impl<G: Platform> LiveCluster<G> {
         // If a disk has failed, that is why the nodes did not start.
         started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
 
+        if let Some((simulation, time)) = running.cluster.hosts.simulation().zip(thread_delays) {
+            return simulation
+                .delay_threads(time)
+                .map_err(|why| HarnessError::new("delay threads of the nodes", why));
+        }
         let start_delays = |time| ThreadDelays::start(&running.cluster, rng.split("delays"), time);
         running.thread_delays = thread_delays.map(start_delays).transpose()?;
         Ok(())
@@ -470,6 +475,9 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     fn reseed(&mut self, rng: &Rng) {
         let delays = self.running.as_ref().and_then(|running| running.thread_delays.as_ref());
         delays.into_iter().for_each(|delays| delays.reseed(rng.split("delays")));
+
+        let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
+        simulation.into_iter().for_each(|simulation| simulation.reseed(rng.split("world")));
     }
 
     fn record_messages(&mut self) {
@@ -477,13 +485,23 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn take_messages(&mut self) -> Vec<SentMessage> {
+        if let Some(simulation) = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation())
+        {
+            return if self.records_messages { simulation.take_packets(&|| self.now()) } else { Vec::new() };
+        }
+
         let epoch_ns =
             linux::clock::kernel_time() - i64::try_from(self.clock.elapsed().as_nanos()).unwrap_or(0);
         message_logs::take(&self.directory, &self.nodes, epoch_ns)
     }
 
-    fn await_messages(&mut self, kinds: Vec<MessageKind>) {
-        let Some(Running { cluster, triggers: (awaited, logs), .. }) = &mut self.running else { return };
+    fn await_messages(&mut self, mut kinds: Vec<MessageKind>) {
+        let Some(Running { cluster, injector, triggers: (awaited, logs), .. }) = &mut self.running else {
+            return;
+        };
+        injector.crash_points.set(cluster, &kinds);
+
+        kinds.retain(|kind| cluster.system.crash_point(*kind).is_none());
         if awaited.is_empty() && !kinds.is_empty() {
             *logs = cluster.nodes.iter().map(|(id, node)| (*id, LogLines::at_end(node.log()))).collect();
         }
@@ -491,10 +509,10 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn take_awaited_messages(&mut self) -> Vec<(MessageKind, NodeId)> {
-        let Some(Running { cluster, triggers: (awaited, logs), .. }) = &mut self.running else {
+        let Some(Running { cluster, injector, triggers: (awaited, logs), .. }) = &mut self.running else {
             return Vec::new();
         };
-        let mut seen = Vec::new();
+        let mut seen = injector.crash_points.take(cluster);
         for (id, log) in logs.iter_mut().filter(|_| !awaited.is_empty()) {
             let lines = log.read(cluster.nodes[id].log());
             let triggers = lines.lines().flat_map(|line| self.system.triggers_in(line));

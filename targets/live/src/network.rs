@@ -12,6 +12,12 @@ pub trait Network: Send + Sync {
     /// Returns what the links carry and count: messages, chunks or packets.
     fn traffic_unit(&self) -> TrafficUnit;
 
+    /// Whether it also has the links between clients and nodes.
+    #[doc(hidden)]
+    fn has_client_links(&self) -> bool {
+        false
+    }
+
     /// Returns the links for which `which` returns true when it is called with their current faults.
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link>;
 

@@ -32,6 +32,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use wall_clock_offset::WallClockOffset;
 
+/// The name of the file with the output of a node, in its directory.
+pub const LOG: &str = "node.log";
+/// How often the status of a node is requested. In a simulator, each request costs as much as an operation.
+const STATUS_INTERVAL: Duration = Duration::from_millis(50);
+const SIMULATED_STATUS_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a container engine may take to report that a container has exited, after its process has ended. It may take as long
 /// again to report the exit status, or to remove the container.
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -503,7 +508,7 @@ impl Node {
                 }
                 Err(error) => problem = format!("its addresses could not be read ({error})"),
             }
-            sleep(Duration::from_millis(5)).await;
+            sleep(Duration::from_millis(if self.hosts.simulation().is_some() { 50 } else { 5 })).await;
         }
         let defined = self.system.starts_other_programs();
         let setting = if defined { " (see `start_seconds` in the system's definition)" } else { "" };
@@ -581,7 +586,7 @@ impl Node {
         self.state(|state| state.serving.as_ref()?.status.as_ref()?.members.clone())
     }
 
-    /// Requests the node's status every 50 ms and records it, and limits the size of its log and of that of its client programs,
+    /// Requests the node's status regularly and records it, and limits the size of its log and of that of its client programs,
     /// until the task is cancelled.
     pub async fn poll_status(self: Arc<Self>) {
         let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
@@ -606,7 +611,12 @@ impl Node {
                     tracing::debug!("cannot shorten a log of {}: {error}", self.id());
                 }
             }
-            sleep(Duration::from_millis(50)).await;
+            sleep(if self.hosts.simulation().is_some() {
+                SIMULATED_STATUS_INTERVAL
+            } else {
+                STATUS_INTERVAL
+            })
+            .await;
         }
     }
 

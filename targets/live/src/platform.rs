@@ -4,14 +4,17 @@ use crate::control::local_control::LocalControl;
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
-use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports};
-use history::{FaultKind, NodeId, Rng};
+use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
+use history::internal::CrashPoint;
+use history::{FaultKind, NodeId, Rng, Time};
+use linux::virtual_time::internal::Reached;
 use nix::unistd::Pid;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::AbortHandle;
@@ -54,6 +57,12 @@ pub trait Platform {
     /// Whether nodes run on this machine, so that faults need this machine's support.
     fn is_local(&self) -> bool {
         true
+    }
+
+    /// Whether its hosts have a [`Simulation`].
+    #[doc(hidden)]
+    fn is_simulated(&self) -> bool {
+        false
     }
 }
 
@@ -161,7 +170,7 @@ pub trait Hosts: Send + Sync {
 
     /// Returns the signal that a node gets in place of SIGTERM, and how long it may take to exit, if its container defines them.
     #[doc(hidden)]
-    fn graceful_stop(&self, _: NodeId) -> Option<(nix::sys::signal::Signal, std::time::Duration)> {
+    fn graceful_stop(&self, _: NodeId) -> Option<(nix::sys::signal::Signal, Duration)> {
         None
     }
 
@@ -181,6 +190,12 @@ pub trait Hosts: Send + Sync {
     #[doc(hidden)]
     fn end_silence(&self, _: NodeId) -> Result<(), String> {
         Ok(())
+    }
+
+    /// Returns what decides about all threads and packets of the nodes, if something does.
+    #[doc(hidden)]
+    fn simulation(&self) -> Option<&dyn Simulation> {
+        None
     }
 
     /// Whether each node is a process of this machine with a network namespace of its own.
@@ -209,6 +224,27 @@ pub trait Hosts: Send + Sync {
     fn clean_up(&self) -> Result<(), String> {
         Ok(())
     }
+}
+
+/// What a simulator does itself, and real hosts need mechanisms for or cannot do.
+pub trait Simulation {
+    /// Resets the connections of a node with the clients, or else with other nodes. Returns their number.
+    fn reset_connections(&self, node: NodeId, of_clients: bool) -> Result<usize, String>;
+
+    /// Delays single threads of the nodes at random moments during this time.
+    fn delay_threads(&self, time: Duration) -> Result<(), String>;
+
+    /// Returns the packets between nodes so far. `now` is the time of the cluster.
+    fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage>;
+
+    /// Makes all later random choices with `rng`.
+    fn reseed(&self, rng: Rng);
+
+    /// Stops nodes for a moment at these system calls, in place of others.
+    fn await_calls(&self, points: Vec<CrashPoint>);
+
+    /// Returns the calls at which nodes were stopped since this was last called.
+    fn take_reached(&self) -> Vec<Reached>;
 }
 
 /// What a node's host determines of the node's configuration: addresses, ports and the parent process.

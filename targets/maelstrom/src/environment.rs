@@ -18,39 +18,42 @@ const DEFAULTS: [(&str, &str); 4] =
     [("PATH", "/usr/local/bin:/usr/bin:/bin"), ("HOME", "/tmp"), ("LANG", "C.UTF-8"), ("TZ", "UTC")];
 
 /// Returns the variables that a node inherits from this process.
-pub(crate) fn inherited() -> BTreeMap<OsString, OsString> {
+pub fn inherited() -> BTreeMap<OsString, OsString> {
     let is_passed = |name: &str| !OF_SHELL.contains(&name) && !name.starts_with(OWN_PREFIX);
     let passed = std::env::vars_os().filter(|(name, _)| is_passed(&name.to_string_lossy()));
     DEFAULTS.into_iter().map(|(name, value)| (name.into(), value.into())).chain(passed).collect()
 }
 
-/// Returns one byte for each inherited variable. That shows nearly every change, and is too little to recover even a short password.
-fn fingerprints() -> BTreeMap<String, u8> {
+/// Returns one byte for each variable. That shows nearly every change, and is too little to recover even a short password.
+fn fingerprints(variables: BTreeMap<OsString, OsString>) -> BTreeMap<String, u8> {
     let fingerprint = |(name, value): (OsString, OsString)| {
         let (name, value) = (name.to_string_lossy().into_owned(), value.to_string_lossy());
         let byte = Rng::new(0).split(&format!("{name}={value}")).bits().to_le_bytes()[0];
         (name, byte)
     };
-    inherited().into_iter().map(fingerprint).collect()
+    variables.into_iter().map(fingerprint).collect()
 }
 
-/// Writes [`ENVIRONMENT_FILE`] into a run directory.
-pub(crate) fn record(run: &Path) -> io::Result<()> {
-    fs::write(run.join(ENVIRONMENT_FILE), serde_json::to_vec_pretty(&fingerprints())?)
+/// Writes [`ENVIRONMENT_FILE`] with these variables into a run directory.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn record(run: &Path, variables: &BTreeMap<OsString, OsString>) -> io::Result<()> {
+    fs::write(run.join(ENVIRONMENT_FILE), serde_json::to_vec_pretty(&fingerprints(variables.clone()))?)
 }
 
 /// Describes in which variables the environment of this process differs from that of a recorded run. Returns `None` if it does not,
-/// or the run has no record of it.
-pub fn environment_changes(run: &Path) -> Option<String> {
+/// or the run has no record of it. If its nodes inherited only some variables (`is_partial`), further ones do not count.
+pub fn environment_changes(run: &Path, is_partial: bool) -> Option<String> {
     let before: BTreeMap<String, u8> =
         serde_json::from_slice(&fs::read(run.join(ENVIRONMENT_FILE)).ok()?).ok()?;
-    let now = fingerprints();
+    let now = fingerprints(inherited());
 
     let mut changes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for name in BTreeSet::from_iter(before.keys().chain(now.keys())) {
         let change = match (before.get(name), now.get(name)) {
             (Some(_), None) => "missing",
-            (None, _) => "new",
+            (None, _) if !is_partial => "new",
             (Some(before), Some(now)) if before != now => "changed",
             _ => continue,
         };

@@ -195,7 +195,9 @@ impl Cluster for Programs {
             ),
             false => Box::new(RealProcesses::new()),
         };
-        if let Some(Err(error)) = self.config.home.as_deref().map(environment::record) {
+        if let Some(Err(error)) =
+            self.config.home.as_deref().map(|run| environment::record(run, &environment::inherited()))
+        {
             self.journal.error = Some(format!("{} is incomplete: {error}", environment::ENVIRONMENT_FILE));
         }
 

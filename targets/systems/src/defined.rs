@@ -372,6 +372,10 @@ impl System for DefinedSystem {
         })
     }
 
+    fn crash_point(&self, trigger: MessageKind) -> Option<history::internal::CrashPoint> {
+        self.definition.application.own.crash_point(&trigger.to_string())
+    }
+
     fn triggers_in(&self, line: &str) -> Vec<MessageKind> {
         self.triggers
             .iter()

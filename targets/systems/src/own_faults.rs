@@ -6,11 +6,13 @@ use crate::drivers::excerpt;
 use crate::repair_log::{self, Entry, Repair};
 use crate::variables::Variables;
 use cluster::OwnStep;
+use history::internal::{Access, CallTrigger, CrashPoint};
 use history::{AwaitedEvent, FaultKind, MessageKind};
 use linux::lineage::{Lineage, Role};
 use regex::bytes::{Regex, RegexBuilder};
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -60,7 +62,28 @@ struct Progress {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Trigger {
-    log: Spanned<String>,
+    log: Option<Spanned<String>>,
+    /// The kind of a system call, the pattern of its files, and which of these calls is meant.
+    call: Option<Spanned<Access>>,
+    file: Option<String>,
+    nth: Option<NonZeroU16>,
+}
+
+impl Trigger {
+    /// Checks its fields, and returns its pattern if it waits for a line of a log.
+    fn pattern(&self) -> Result<Option<Regex>, String> {
+        match self {
+            Trigger { log: Some(log), call: None, file: None, nth: None } => {
+                let regex = RegexBuilder::new(log.get_ref()).unicode(false).build();
+                regex.map(Some).map_err(|why| format!("`log` is not a regular expression: {why}"))
+            }
+            Trigger { call: Some(call), file: Some(_), .. } if *call.get_ref() == Access::Send => {
+                Err("a send has no `file`".to_owned())
+            }
+            Trigger { log: None, call: Some(_), .. } => Ok(None),
+            _ => Err("it needs either `log`, or `call` with an optional `file` and `nth`".to_owned()),
+        }
+    }
 }
 
 impl OwnFaults {
@@ -97,16 +120,28 @@ impl OwnFaults {
         self.faults.iter().flat_map(OwnFault::commands)
     }
 
-    /// Returns each trigger with its pattern.
+    /// Returns each trigger that waits for a line of a log, with its pattern.
     pub(crate) fn patterns(&self, definition: &Description) -> Result<Vec<(MessageKind, Regex)>, String> {
-        let pattern = |(name, Trigger { log }): (&String, &Trigger)| {
-            let regex = RegexBuilder::new(log.get_ref()).unicode(false).build();
-            let regex = regex.map_err(|why| format!("`log` is not a regular expression: {why}"));
+        let pattern = |(name, trigger): (&String, &Trigger)| {
             let taken = AwaitedEvent::ALL.map(AwaitedEvent::name);
-            let both = check_name(name, &taken).and_then(|name| Ok((name, regex?)));
-            both.map_err(|why| format!("the trigger {name:?} in line {}: {why}", definition.line_of(log)))
+            let both =
+                check_name(name, &taken).and_then(|name| Ok(trigger.pattern()?.map(|regex| (name, regex))));
+
+            let line = trigger.log.as_ref().map(|log| definition.line_of(log));
+            let line = line.or_else(|| Some(definition.line_of(trigger.call.as_ref()?)));
+            let place = line.map(|line| format!(" in line {line}")).unwrap_or_default();
+            both.map_err(|why| format!("the trigger {name:?}{place}: {why}")).transpose()
         };
-        self.triggers.iter().map(pattern).collect()
+        self.triggers.iter().filter_map(pattern).collect()
+    }
+
+    /// Returns the calls for which the trigger with this name waits; `None` if it waits for something else.
+    pub fn crash_point(&self, name: &str) -> Option<CrashPoint> {
+        let (access, file, nth) = match self.triggers.get(name) {
+            Some(own) => (*own.call.as_ref()?.get_ref(), own.file.clone(), own.nth.map(NonZeroU16::get)),
+            None => CallTrigger::named(name).map(|CallTrigger { access, nth }| (access, None, nth))?,
+        };
+        Some(CrashPoint { name: name.to_owned(), access, file, nth })
     }
 
     pub(crate) fn check(&self, definition: &Description) -> Result<(), String> {
@@ -248,6 +283,10 @@ mod tests {
             ("[[fault]]\nname = 'up'\ninjct = ['c']", "line 8"),
             ("[triggers]\nsaved.log = '('", "in line 7: `log` is not a regular expression"),
             ("[triggers]\nstarted.log = 'a'", "taken"),
+            ("[triggers]\nsaved.file = '*.wal'", "either `log`, or `call`"),
+            ("[triggers]\nsaved = { call = 'sync', log = 'a' }", "in line 7: it needs either"),
+            ("[triggers]\nsaved = { call = 'send', file = 'a' }", "a send has no `file`"),
+            ("[triggers]\nsaved.call = 'fsync'", "`sync`"),
         ] {
             let error = parse(rest).unwrap_err();
             assert!(error.contains(expected), "{rest}: {error}");

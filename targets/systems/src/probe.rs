@@ -172,7 +172,7 @@ fn exchange(
     is_complete: impl Fn(&str) -> bool,
 ) -> Result<String, String> {
     stream.write_all(request.as_bytes()).map_err(|error| error.to_string())?;
-    let (mut answer, mut chunk, deadline) = (Vec::new(), [0; 4096], Instant::now() + TIMEOUT);
+    let (mut answer, mut chunk, deadline) = (Vec::new(), vec![0; 64 << 10], Instant::now() + TIMEOUT);
     while let Some(left) = deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
         && stream.set_read_timeout(Some(left)).is_ok()
         && let Ok(length @ 1..) = stream.read(&mut chunk)

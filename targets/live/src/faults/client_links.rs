@@ -81,8 +81,9 @@ impl Network for AllLinks<'_> {
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
+        let needs_filter = !self.0.cluster.hosts.network().has_client_links();
         let (of_clients, others): (Vec<Link>, Vec<Link>) =
-            links.iter().partition(|link| node_of(link).is_some());
+            links.iter().partition(|link| needs_filter && node_of(link).is_some());
         self.0.cluster.hosts.network().change(&others, change)?;
         for link in &of_clients {
             let mut state = self.state();
@@ -95,6 +96,10 @@ impl Network for AllLinks<'_> {
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+        if self.0.cluster.hosts.network().has_client_links() {
+            return self.0.cluster.hosts.network().counts(links);
+        }
+
         let others: Vec<Link> = links.iter().copied().filter(|link| node_of(link).is_none()).collect();
         let (mut others, mut state) =
             (self.0.cluster.hosts.network().counts(&others)?.into_iter(), self.state());

@@ -217,7 +217,7 @@ pub async fn skew(injector: &Arc<Injector>, nodes: &[NodeId], jump_ms: i64, rate
     // variable would be wrong by all that it has gained, even after the repair. The reference node waits for durations.
     let may_wait_for_deadlines = injector.cluster.system.starts_other_programs();
     let monotonic_rate_ppm = if may_wait_for_deadlines { TRUE_RATE } else { rate_ppm };
-    if may_wait_for_deadlines {
+    if may_wait_for_deadlines && injector.cluster.hosts.simulation().is_none() {
         injector.clock_faults.warning.call_once(|| tracing::warn!("{LIMITS}"));
     }
 

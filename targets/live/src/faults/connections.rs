@@ -4,6 +4,7 @@ use super::namespaces::{clients_of, network_of};
 use super::{Injector, Mechanism, PendingResult, at_once, conclusion, nothing_to_do};
 use crate::cluster_state::ClusterState;
 use crate::network::local_addresses;
+use crate::node::ProcessState;
 use crate::platform::{PORTS, Platform};
 use history::internal::{FaultResult, OpenFault};
 use history::{NodeId, fact};
@@ -19,7 +20,7 @@ pub const RESETS: Mechanism =
 
 fn check(platform: &dyn Platform) -> Result<(), String> {
     // Elsewhere nothing proves that a socket is one of the node.
-    let has_own_networks = platform.is_local() && !platform.uses_proxies();
+    let has_own_networks = platform.is_local() && !platform.uses_proxies() || platform.is_simulated();
     match has_own_networks {
         true => Ok(()),
         false => {
@@ -60,6 +61,11 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
 
 /// Resets the connections of a node with the clients or with the other nodes. Returns their number; `None` if it is down.
 fn reset(cluster: &ClusterState, node: NodeId, of_clients: bool) -> Result<Option<usize>, Box<dyn Error>> {
+    if let Some(simulation) = cluster.hosts.simulation() {
+        let runs = cluster.nodes.get(&node).is_some_and(|node| node.state(ProcessState::runs));
+        return Ok(runs.then(|| simulation.reset_connections(node, of_clients)).transpose()?);
+    }
+
     let Some(network) = network_of(cluster, node)? else { return Ok(None) };
     // Connections with anything else, such as a database of the user, are not ours to reset.
     let addresses = match of_clients {

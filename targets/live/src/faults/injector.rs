@@ -2,6 +2,7 @@
 
 use super::client_links::ClientLinks;
 use super::clocks::ClockFaults;
+use super::crash_points::CrashPoints;
 use super::data_corruption::DataCorruption;
 use super::disks::LossyDisks;
 use super::own::OwnFaults;
@@ -25,6 +26,8 @@ pub struct Injector {
     pub resource_limits: ResourceLimits,
     /// The links of clients that are cut.
     pub client_links: Mutex<ClientLinks>,
+    /// The system calls for which faults wait.
+    pub crash_points: CrashPoints,
     /// The faults of the user that are not repaired yet.
     pub own_faults: Mutex<OwnFaults>,
     /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot undo it before.
@@ -42,6 +45,7 @@ impl Injector {
             data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
             resource_limits: ResourceLimits::new(control),
             client_links: Mutex::default(),
+            crash_points: CrashPoints::default(),
             own_faults: Mutex::default(),
             pausing: Arc::default(),
         }

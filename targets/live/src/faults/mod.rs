@@ -7,6 +7,7 @@ mod client_links;
 mod clock_readings;
 mod clocks;
 mod connections;
+mod crash_points;
 mod data_corruption;
 pub(crate) mod disks;
 mod injector;
@@ -53,10 +54,11 @@ pub const MECHANISMS: &[Mechanism] = &[connections::RESETS];
 /// runs until it is cancelled.
 pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<Fault>) {
     while let Some(fault) = faults.recv().await {
+        let with_crash_point = injector.crash_points.of_next_fault(&fault);
         let observation = inject(&injector, fault.clone()).await;
         let events = injector.cluster.events.clone();
         tokio::spawn(async move {
-            let result = observation.await;
+            let result = with_crash_point(observation.await);
             // If the receiver is gone, the run is over.
             let _over = events.send(Reported::injected(fault.into(), result));
         });

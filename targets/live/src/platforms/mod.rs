@@ -4,6 +4,7 @@
 pub(crate) mod docker;
 pub(crate) mod local;
 pub(crate) mod netns;
+pub(crate) mod simulated;
 #[cfg(feature = "ssh")]
 pub mod ssh;
 

@@ -19,6 +19,7 @@ use crate::variables::Variables;
 use linux::clock::ClockObserver;
 use linux::clock::internal::clock_handler;
 use linux::disk::internal::{sync_handler, sync_lossy_disk};
+use linux::virtual_time::internal::is_inside;
 use linux::{process, seccomp};
 use members::Administrator;
 use nix::sys::signal::{self, Signal};
@@ -27,7 +28,8 @@ use node::Lease;
 use protocols::rpc::NodeAddresses;
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
-use signal_hook::consts::SIGTERM;
+use signal_hook::consts::{SIGCHLD, SIGTERM};
+use signal_hook::iterator::Signals;
 use std::fs;
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpListener};
@@ -46,6 +48,8 @@ use user::User;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node is probed: whether it is ready, and whether it is the leader.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// How often it is probed whether it is the leader in the simulator, where the probes would be most of its work.
+const SIMULATED_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a process without ports and probes must run to be ready. An earlier exit is a failed start, not an anomaly.
 const UNPROBED_START: Duration = Duration::from_secs(1);
 /// How long a signal to all processes of a node may take to reach this one after another one has exited because of it.
@@ -142,7 +146,10 @@ fn start(args: &SuperviseArgs) -> Result<(NodeSpec, Lease), String> {
         );
     }
     let lease = Lease::begin(args.lease_ms.map(Duration::from_millis)).map_err(|error| error.to_string())?;
-    intercept_system_calls(&spec.variables.data, args.clock_faults);
+    // The simulator sees all system calls itself.
+    if !is_inside() {
+        intercept_system_calls(&spec.variables.data, args.clock_faults);
+    }
     Ok((spec, lease))
 }
 
@@ -210,8 +217,11 @@ impl NodeSpec {
         self.announce(clocks, lease).map_err(|error| {
             format!("cannot listen on {ip} for Tribunal's own requests, or write {ready}: {error}")
         })?;
+
+        let mut signals =
+            Signals::new([SIGCHLD, SIGTERM]).map_err(|error| format!("cannot handle SIGCHLD: {error}"))?;
         while running.exited().is_none() && !stop.load(Ordering::Relaxed) {
-            sleep(POLL_INTERVAL);
+            signals.wait().for_each(drop);
         }
         Ok(self.stop_processes(&mut running, &stop))
     }
@@ -417,9 +427,10 @@ impl NodeSpec {
         if let Some(probe) = self.leader.clone() {
             let (variables, leads) = (self.variables.clone(), Arc::clone(&leads));
             leads.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
+            let interval = if is_inside() { SIMULATED_PROBE_INTERVAL } else { PROBE_INTERVAL };
             thread::spawn(move || {
                 loop {
-                    sleep(PROBE_INTERVAL);
+                    sleep(interval);
                     leads.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
                 }
             });

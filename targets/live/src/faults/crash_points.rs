@@ -1,0 +1,67 @@
+//! The system calls at which nodes stand while a fault strikes them. Only a simulator can stop a node there.
+
+use crate::cluster_state::ClusterState;
+use history::internal::{Access, CrashPoint, Evidence, Fault, FaultResult};
+use history::{MessageKind, NodeId, fact};
+use linux::virtual_time::internal::Reached;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+#[derive(Default)]
+pub struct CrashPoints(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    awaited: Vec<CrashPoint>,
+    /// The calls that were reached last, until their fault is injected.
+    reached: Vec<Reached>,
+}
+
+impl CrashPoints {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for those of these triggers that are system calls, in place of others.
+    pub fn set(&self, cluster: &ClusterState, triggers: &[MessageKind]) {
+        let Some(simulation) = cluster.hosts.simulation() else { return };
+        let mut awaited: Vec<CrashPoint> =
+            triggers.iter().filter_map(|it| cluster.system.crash_point(*it)).collect();
+        awaited.dedup();
+
+        if std::mem::replace(&mut self.state().awaited, awaited.clone()) != awaited {
+            simulation.await_calls(awaited);
+        }
+    }
+
+    /// Returns the triggers that have happened since the last call, each with its node.
+    pub fn take(&self, cluster: &ClusterState) -> Vec<(MessageKind, NodeId)> {
+        let mut state = self.state();
+        let simulation = cluster.hosts.simulation().filter(|_| !state.awaited.is_empty());
+        let Some(reached) = simulation.map(|it| it.take_reached()).filter(|it| !it.is_empty()) else {
+            return Vec::new();
+        };
+
+        state.awaited.retain(|point| reached.iter().all(|reached| reached.name != point.name));
+        state.reached = reached;
+        state.reached.iter().filter_map(|it| Some((it.name.parse().ok()?, NodeId(it.host)))).collect()
+    }
+
+    /// Returns a function that adds the call which has triggered the next fault, if one has, to its result.
+    pub fn of_next_fault(&self, fault: &Fault) -> impl FnOnce(FaultResult) -> FaultResult + use<> {
+        let call = self.state().reached.pop().filter(|_| !matches!(fault, Fault::Repair(_))).map(evidence);
+        |result| match (result, call) {
+            (FaultResult::Installed(effect), Some(call)) => FaultResult::Installed(call.and("; ", effect)),
+            (result, _) => result,
+        }
+    }
+}
+
+fn evidence(Reached { host, access, subject, .. }: Reached) -> Evidence {
+    let (node, call) = (NodeId(host), access.name());
+    let doing = match access {
+        Access::Write | Access::Send | Access::Rename => format!("{call} to {subject}"),
+        Access::Sync if subject.is_empty() => "sync its data directory".to_owned(),
+        Access::Sync => format!("sync {subject}"),
+    };
+    fact!("crash-point", "{node} was about to {doing}", node, call, subject)
+}

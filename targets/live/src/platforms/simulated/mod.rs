@@ -1,0 +1,222 @@
+//! Runs every node on a machine of a world in virtual time, in which this process is the controller.
+//!
+//! The world ([`linux::virtual_time::internal::World`]) has the processes, the network, the clocks and the disks. This only sends
+//! requests to it.
+
+mod control;
+mod network;
+
+use crate::control::node_control::NodeControl;
+use crate::network::Network;
+use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, Simulation};
+use cluster::{Framing, HarnessError, NodeCommand, NodeConfig, SentMessage};
+use control::SimulatedControl;
+use history::internal::CrashPoint;
+use history::{FaultKind, NodeId, Rng, Time};
+use linux::virtual_time::internal::{Answer, Reached, Request, TracedPacket, address_of};
+use network::SimulatedNetwork;
+use nix::unistd::Pid;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::runtime::Runtime;
+
+/// The id of the process that starts the node on each machine.
+const INIT_PID: u32 = 1;
+
+/// Runs every node on a machine of the world in which this process is the controller.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SimulatedPlatform;
+
+impl SimulatedPlatform {
+    /// The port at which the controller must reach nodes despite all faults.
+    pub const CONTROL_PORT: u16 = PORTS.control;
+}
+
+impl Platform for SimulatedPlatform {
+    fn set_up(
+        &self,
+        nodes: &[NodeId],
+        _: Framing,
+        _: &Rng,
+    ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
+        // Only one thread runs at a time, so a second worker would only add changes between them.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime =
+            runtime.map_err(|why| HarnessError::new("start this program's threads (Tokio runtime)", why))?;
+        Ok((runtime, Arc::new(Machines { nodes: nodes.to_vec(), ..Machines::default() })))
+    }
+
+    fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
+        match kind {
+            FaultKind::Pressure => {
+                Err("computing takes no time in the simulator: use --on netns or vm".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn is_local(&self) -> bool {
+        false
+    }
+
+    fn is_simulated(&self) -> bool {
+        true
+    }
+}
+
+/// Returns the error for an answer of the wrong kind.
+fn unexpected(answer: &Answer) -> String {
+    format!("the simulator returned an unexpected answer; please report this bug: {answer:?}")
+}
+
+#[derive(Default)]
+struct Machines {
+    nodes: Vec<NodeId>,
+    logs: Mutex<BTreeMap<NodeId, PathBuf>>,
+    network: SimulatedNetwork,
+}
+
+impl Hosts for Machines {
+    fn placement(&self, node: NodeId) -> Placement {
+        let peers = self.nodes.iter().filter(|peer| **peer != node);
+        let peers = peers.map(|peer| (*peer, SocketAddr::from((address_of(peer.0), PORTS.peers))));
+        Placement {
+            peers: peers.collect(),
+            listen: address_of(node.0).into(),
+            ports: PORTS,
+            parent: INIT_PID,
+        }
+    }
+
+    fn node_control(self: Arc<Self>) -> Arc<dyn NodeControl> {
+        Arc::new(SimulatedControl::default())
+    }
+
+    fn command_on_host(&self, config: &NodeConfig, mut launch: NodeCommand) -> io::Result<NodeCommand> {
+        let log = config.ready.with_file_name(crate::node::LOG);
+        self.logs.lock().unwrap_or_else(PoisonError::into_inner).insert(config.node, log);
+
+        launch.env.push(("HOSTNAME".to_owned(), config.node.to_string()));
+        launch.env.push((cluster::OWN_HOSTS_FILE.to_owned(), "1".to_owned()));
+        Ok(launch)
+    }
+
+    fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
+        let request = Request::Start {
+            host: node.0,
+            name: node.to_string(),
+            command: [command.get_program()].into_iter().chain(command.get_args()).map(Into::into).collect(),
+            environment: command
+                .get_envs()
+                .filter_map(|(name, value)| Some((name.into(), value?.into())))
+                .collect(),
+            log: self.logs.lock().unwrap_or_else(PoisonError::into_inner).remove(&node).unwrap_or_default(),
+        };
+        match request.send().map_err(io::Error::other)? {
+            Answer::Started(pid) => Ok(Box::new(SimulatedProcess { node, pid })),
+            other => Err(io::Error::other(unexpected(&other))),
+        }
+    }
+
+    fn silence(&self, node: NodeId) -> Result<(), String> {
+        Request::SetPower(node.0, false).send().map(drop)
+    }
+
+    /// The addresses of nodes do not change.
+    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
+
+    fn open_endpoint(&self, clients: SocketAddr) -> io::Result<Endpoint> {
+        Ok(Endpoint { address: clients, proxy: None })
+    }
+
+    fn network(&self) -> &dyn Network {
+        &self.network
+    }
+
+    fn simulation(&self) -> Option<&dyn Simulation> {
+        Some(self)
+    }
+}
+
+impl Simulation for Machines {
+    fn reset_connections(&self, node: NodeId, of_clients: bool) -> Result<usize, String> {
+        match (Request::ResetConnections { host: node.0, with_controller: of_clients }).send()? {
+            Answer::Count(count) => Ok(count),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn delay_threads(&self, time: Duration) -> Result<(), String> {
+        Request::DelayThreads(time).send().map(drop)
+    }
+
+    fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage> {
+        let (mut messages, mut begun) = (Vec::new(), None);
+        while let (asked_at, Ok(Answer::Packets(of_world, packets))) = (now(), Request::TakePackets.send())
+            && !packets.is_empty()
+        {
+            // The clock of the cluster began a little after that of the world.
+            let begun = *begun.get_or_insert(of_world.saturating_sub(asked_at.0));
+            let time = |time: u64| Time(time.saturating_sub(begun));
+            messages.extend(packets.into_iter().filter_map(|TracedPacket { sent, arrives, hosts, kind }| {
+                let (from, to) = (NodeId(hosts.0), NodeId(hosts.1));
+                Some(SentMessage {
+                    sent: time(sent),
+                    arrives: arrives.map(time),
+                    from,
+                    to,
+                    kind: kind.parse().ok()?,
+                })
+            }));
+        }
+        messages
+    }
+
+    fn reseed(&self, mut rng: Rng) {
+        // A world that does not answer has ended this process.
+        let _done = Request::Reseed(rng.bits()).send();
+    }
+
+    fn await_calls(&self, points: Vec<CrashPoint>) {
+        let _done = Request::Await(points).send();
+    }
+
+    fn take_reached(&self) -> Vec<Reached> {
+        if let Ok(Answer::Reached(reached)) = Request::TakeReached.send() { reached } else { Vec::new() }
+    }
+}
+
+/// The program of a machine.
+struct SimulatedProcess {
+    node: NodeId,
+    pid: i32,
+}
+
+impl SimulatedProcess {
+    fn exit_status(&self) -> io::Result<ExitStatus> {
+        match Request::Wait(self.node.0).send().map_err(io::Error::other)? {
+            Answer::Exited(status) => Ok(ExitStatus::from_raw(status)),
+            other => Err(io::Error::other(unexpected(&other))),
+        }
+    }
+}
+
+impl ChildProcess for SimulatedProcess {
+    fn pid(&self) -> Pid {
+        Pid::from_raw(self.pid)
+    }
+
+    fn await_exit(&self) -> io::Result<()> {
+        self.exit_status().map(drop)
+    }
+
+    fn wait(&mut self) -> io::Result<ExitStatus> {
+        self.exit_status()
+    }
+}

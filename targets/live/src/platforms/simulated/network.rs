@@ -1,0 +1,51 @@
+//! The links of a world, those of the clients among them.
+
+use super::unexpected;
+use crate::link::{LinkCondition, LinkCounts};
+use crate::network::{Network, TrafficUnit};
+use history::Link;
+use linux::virtual_time::internal::{Answer, CONTROLLER, Host, LinkFaults, Request};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+#[derive(Default)]
+pub struct SimulatedNetwork {
+    conditions: Mutex<BTreeMap<Link, LinkCondition>>,
+}
+
+/// Returns the machines at the ends of a link.
+fn hosts(link: &Link) -> (Host, Host) {
+    link.ends().map(|end| end.node().map_or(CONTROLLER, |node| node.0)).into()
+}
+
+impl Network for SimulatedNetwork {
+    fn traffic_unit(&self) -> TrafficUnit {
+        TrafficUnit::Packets
+    }
+
+    fn has_client_links(&self) -> bool {
+        true
+    }
+
+    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
+        let conditions = self.conditions.lock().unwrap_or_else(PoisonError::into_inner);
+        conditions.iter().filter(|(_, condition)| which(**condition)).map(|(link, _)| *link).collect()
+    }
+
+    fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
+        let mut conditions = self.conditions.lock().unwrap_or_else(PoisonError::into_inner);
+        let changed = |link: &Link| {
+            let condition = conditions.entry(*link).or_default();
+            change(condition);
+            (hosts(link), LinkFaults { is_cut: condition.cut, impairment: condition.impairment.into() })
+        };
+        Request::SetFaults(links.iter().map(changed).collect()).send().map(drop)
+    }
+
+    fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+        match Request::Traffic(links.iter().map(hosts).collect()).send()? {
+            Answer::Traffic(counts) => Ok(counts),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
