@@ -10,6 +10,7 @@ mod local;
 pub(crate) mod netns;
 pub(crate) mod nodes;
 pub(crate) mod sim;
+mod sim_servers;
 pub(crate) mod ssh;
 pub(crate) mod vm;
 
@@ -17,6 +18,7 @@ pub(crate) use interface::{Backend, Cost, Deployed, Disks, Form, Properties, Req
 
 use docker::EngineOptions;
 use serde::{Deserialize, Serialize};
+use systems::internal::SystemSpec;
 
 /// Where a cluster runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -28,6 +30,10 @@ pub enum Target {
     Auto,
     /// A deterministic simulation in virtual time.
     Sim(sim::SimOptions),
+    /// The same for a system with a definition. A test of one on [`Target::Sim`] gets this target.
+    #[doc(hidden)]
+    #[serde(rename = "sim-servers")]
+    SimulatedServers,
     /// Local processes; partitions and packet faults only for protocols of the reference node.
     Local,
     /// Local processes in one network namespace each.
@@ -56,6 +62,12 @@ impl Target {
         self.properties().replays_exactly
     }
 
+    /// Returns the target that runs this system. They differ only in that the simulator has another way for servers.
+    pub(crate) fn for_system(self, system: &SystemSpec) -> Target {
+        let is_server = matches!(system, SystemSpec::Defined(definition) if !definition.speaks_maelstrom());
+        if is_server && self == Target::sim() { Target::SimulatedServers } else { self }
+    }
+
     /// Returns what the target can do.
     pub(crate) fn properties(&self) -> Properties {
         self.backend().properties()
@@ -75,6 +87,7 @@ impl Target {
         match self {
             Target::Auto => &auto::Auto,
             Target::Sim(options) => options,
+            Target::SimulatedServers => &sim_servers::Servers,
             Target::Local => &local::Local,
             Target::Netns => &netns::Netns,
             Target::Vm(options) => options,
@@ -86,7 +99,7 @@ impl Target {
     /// Returns the backend to change its options; `None` if it has none.
     pub(crate) fn options_mut(&mut self) -> Option<&mut dyn Backend> {
         match self {
-            Target::Auto | Target::Local | Target::Netns => None,
+            Target::Auto | Target::SimulatedServers | Target::Local | Target::Netns => None,
             Target::Sim(options) => Some(options),
             Target::Vm(options) => Some(options),
             Target::Docker(options) => Some(options),

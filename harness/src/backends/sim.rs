@@ -64,13 +64,11 @@ impl Backend for SimOptions {
                 Err(HarnessError::new("use --snapshot-every 0", format!("use 1 to {}", u64::MAX)))
             }
             (SystemSpec::Protocol(_), _) => Ok(()),
-            (SystemSpec::Defined(definition), _) if !definition.speaks_maelstrom() => {
-                let why =
-                    format!("the simulator runs only protocols of the reference node, not {}", system.name());
-                Err(refused(why).advise("Use --on netns or --on local."))
-            }
             (_, Some(_)) => {
                 Err(HarnessError::new("use --snapshot-every", "it applies to protocols such as raft"))
+            }
+            (SystemSpec::Defined(definition), _) if self.black_box && !definition.speaks_maelstrom() => {
+                Err(HarnessError::new("use --black-box", "it applies to protocols such as raft"))
             }
             (_, None) => Supervisor::check_support().map_err(|why| refused(why).advise("Use --on local.")),
         }

@@ -80,7 +80,7 @@ impl CheckSpec {
     pub fn of(file: &TestFile) -> CheckSpec {
         let (workload, expect) = (file.workload.clone(), file.expect.clone());
         let nemesis = if file.nemesis_optional { Vec::new() } else { file.nemesis.clone() };
-        let check_invariants = file.target == "sim" && !file.black_box;
+        let check_invariants = file.target == "sim" && !file.black_box && !file.simulated_servers;
         CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants }
     }
 

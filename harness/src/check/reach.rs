@@ -3,7 +3,8 @@
 //! A valid verdict says nothing about situations that never arose. A sweep adds up the counts of its runs and names those.
 
 use cluster::Roles;
-use history::{Event, Fault, History, Injection, NodeId, Time};
+use history::internal::CallTrigger;
+use history::{AwaitedEvent, Event, Fault, History, Injection, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,6 +35,14 @@ pub struct Setting<'s> {
     pub late_after: Option<Duration>,
 }
 
+/// Returns the trigger that waits for an event, such as `@new-leader` or `@before-sync-2`.
+fn trigger_of(event: &AwaitedEvent) -> String {
+    match event {
+        AwaitedEvent::Received(name) if CallTrigger::named(&name.to_string()).is_some() => format!("@{name}"),
+        _ => format!("@{}", event.name()),
+    }
+}
+
 impl Reach {
     /// Counts what one run has reached.
     pub fn of(history: &History, setting: &Setting<'_>) -> Reach {
@@ -54,7 +63,7 @@ impl Reach {
         let (mut noticed, mut begun) = (None, Vec::new());
         for entry in history.entries() {
             match &entry.event {
-                Event::Noticed { moment, .. } => noticed = Some(format!("@{}", moment.name())),
+                Event::Noticed { moment, .. } => noticed = Some(trigger_of(moment)),
                 Event::Inject(fault) if !fault.is_repair() => begun.push((fault, entry.time, noticed.take())),
                 Event::Injected { fault, result } => {
                     let Some(place) = begun.iter().position(|(other, ..)| *other == fault) else {

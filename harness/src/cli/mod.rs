@@ -18,6 +18,7 @@ mod replay;
 mod runs;
 mod serve;
 mod shrink;
+mod simulator_check;
 mod sweep;
 pub mod syntax;
 mod system_check;
@@ -79,7 +80,7 @@ fn run(command: Command) -> ExitCode {
         Command::Merge { args, .. } => sweep::merge(&args).into(),
         Command::Compare { args, .. } => compare::compare(&args).into(),
         Command::Serve(args) => serve::serve(&args).into(),
-        Command::Replay { args, trust, .. } => replay::replay(&args, trust.is_given).into(),
+        Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),
         Command::Shrink { args, trust, .. } => shrink::shrink(&args, trust.is_given).into(),
         Command::Clean { args, .. } => clean::clean(args).into(),
         Command::Generate { directory } => generate::generate(&directory).into(),

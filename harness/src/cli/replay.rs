@@ -1,6 +1,6 @@
 //! `tribunal replay`: repeats a recorded run.
 
-use super::args::ReplayArgs;
+use super::args::{MoreReplayArgs, ReplayArgs};
 use super::consent::User;
 use super::exit::Exit;
 use super::syntax::CommandLine;
@@ -13,41 +13,50 @@ use crate::explore::replay::repeated_runs::{RunEnd, RunListener, first_anomaly};
 use crate::explore::replay::{Replay, summary};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
+use crate::store::cause::{self, Moment};
 use cluster::HarnessError;
 use history::Time;
 use serde_json::json;
 
 /// Repeats a recorded run once or several times. Returns the exit code of the worst repetition. `trusted` is `--trust`.
-pub fn replay(args: &ReplayArgs, trusted: bool) -> Exit {
+pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
     terminal::start_logging();
     let opened = RecordedRun::open(&args.run, &CommandLine, &User { trusted });
-    let run = match opened.and_then(|run| refuse_without_effect(args, run)) {
+    let run = match opened.and_then(|run| refuse_without_effect(args, more, run)) {
         Ok(run) => run,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
 
-    repeat(args, &run)
+    repeat(args, more, &run)
         .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))
 }
 
-fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<RecordedRun, HarnessError> {
-    let Properties { is_enclosed, replays_exactly, .. } = run.spec.on.properties();
+fn refuse_without_effect(
+    args: &ReplayArgs,
+    more: &MoreReplayArgs,
+    run: RecordedRun,
+) -> Result<RecordedRun, HarnessError> {
+    let Properties { has_copies, replays_exactly, .. } = run.spec.on.properties();
 
-    if args.inexact && !is_enclosed {
+    if args.inexact && !has_copies {
         return Err(HarnessError::new("use --inexact", "it applies only to runs with --on vm"));
     }
-    if args.shell && !is_enclosed {
+    if args.shell && !has_copies {
         return Err(HarnessError::new("use --shell", "it applies only to runs with --on vm"));
     }
     if args.branches.is_some() && !replays_exactly {
         return Err(HarnessError::new("use --branches", "it applies only to runs with --on sim or --on vm"));
+    }
+    if more.cause.is_some() && (!replays_exactly || has_copies && !run.spec.branch.is_empty()) {
+        let why = "it applies only to runs with --on sim, and to runs with --on vm that are no branches";
+        return Err(HarnessError::new("use --cause", why));
     }
 
     if args.until.is_some() && !args.shell && args.branches.is_none() {
         return Err(HarnessError::new("use --until", "it requires --shell or --branches"));
     }
     // An enclosure can be copied for only one branch.
-    if args.until.is_some() && !run.spec.branch.is_empty() && is_enclosed {
+    if args.until.is_some() && !run.spec.branch.is_empty() && has_copies {
         let why = "this run is a branch already";
         return Err(
             HarnessError::new("use --until", why).advise("Use it for the run from which it branched.")
@@ -61,23 +70,28 @@ fn refuse_without_effect(args: &ReplayArgs, run: RecordedRun) -> Result<Recorded
     Ok(run)
 }
 
-fn repeat(args: &ReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
+fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result<Exit, HarnessError> {
     let until = args.until.map(|until| until.in_run(run, args.branches.is_some(), &Terminal)).transpose()?;
     let replay = Replay::of(run, args.store.clone(), !args.inexact)?;
 
     match (until, args.branches, args.times) {
         (Some(at), Some(count), _) => branches(&replay, at, count),
         (Some(at), None, _) => look_inside(&replay, at),
-        (None, _, 1) => once(&replay, run),
+        (None, _, 1) => once(&replay, run, more.cause),
         (None, _, count) => several(&replay, count),
     }
 }
 
-/// Repeats a run, and prints its result and whether it is the recorded one.
-fn once(replay: &Replay<'_>, run: &RecordedRun) -> Result<Exit, HarnessError> {
+/// Repeats a run, and prints its result and whether it is the recorded one. With `branches`, it also searches for the cause with so
+/// many at each moment.
+fn once(replay: &Replay<'_>, run: &RecordedRun, branches: Option<u32>) -> Result<Exit, HarnessError> {
     let original = Original::of(run);
     let result = super::test::run(replay.prepare()?, None, false)?;
     let difference = original.compare(&result);
+    let cause = branches.map(|count| {
+        let cause = replay.find_cause(&result, count, &*signals::stop_flag()?, &Terminal)?;
+        result.run_directory.write_json(cause::FILE, &cause).map(|()| cause)
+    });
     let exit = super::test::publish(result, false);
 
     match difference.history {
@@ -94,6 +108,17 @@ fn once(replay: &Replay<'_>, run: &RecordedRun) -> Result<Exit, HarnessError> {
         ));
     }
 
+    if let Some(cause) = cause.transpose()? {
+        terminal::data(|| json!({"cause": cause}));
+        for Moment { time, branches, failed } in &cause.moments {
+            terminal::print(&format!(
+                "{:>10}  {failed} of {branches} branches: {}\n",
+                time.to_string(),
+                cause.anomaly
+            ));
+        }
+        terminal::print(&format!("cause:      {}\n", cause.conclusion()));
+    }
     Ok(exit)
 }
 

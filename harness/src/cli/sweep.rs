@@ -7,7 +7,7 @@ use super::syntax::CommandLine;
 use super::terminal::{self, Terminal, github, signals};
 use crate::explore::sweep::kubernetes::{JobOptions, Submission};
 use crate::explore::sweep::merge::Merged;
-use crate::explore::sweep::plan::{PlanOptions, SweepPlan};
+use crate::explore::sweep::plan::{self, PlanOptions, SweepPlan};
 use crate::explore::sweep::results::{self, TestLine};
 use crate::explore::sweep::smallest::Smallest;
 use crate::explore::sweep::{Findings, Limits, Sweep, detection, directory};
@@ -33,7 +33,11 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs) -> Options {
         systems: args.systems.clone(),
         workloads: args.workload.clone(),
         bugs: args.bug.clone(),
-        test_options: args.options.clone(),
+        test_options: if more.crash_points {
+            plan::with_crash_points(&args.options)
+        } else {
+            args.options.clone()
+        },
         no_swarm: more.no_swarm,
         shard: args.shard.clone(),
         max_anomalies: args.max_anomalies,

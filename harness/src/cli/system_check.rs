@@ -77,6 +77,10 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     }
     let guarantees = guarantees::check(definition)?;
 
+    if args.targets.on == Some(TargetName::Sim) {
+        return super::simulator_check::try_twice(name, args.nodes, step);
+    }
+
     let target = target(name, args)?;
     let backend = target.backend();
     let nodes = backend.required_nodes(&system, args.nodes)?.or(args.nodes).unwrap_or(definition.nodes);

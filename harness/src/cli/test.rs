@@ -48,7 +48,7 @@ pub fn spec_of(args: TestArgs) -> Result<(TestSpec, Option<String>), HarnessErro
 pub fn record(spec: Result<TestSpec, HarnessError>) -> Exit {
     terminal::start_logging();
     let recorded = spec.and_then(|spec| {
-        let mut progress = Progress::new(spec.time_limit, true);
+        let mut progress = Progress::new(spec.time_limit, vm::is_guest());
         Test::from(spec).prepare()?.record_inside(&mut progress, &*signals::stop_flag()?)
     });
     recorded.map_or_else(|error| terminal::fail(&error, Exit::Harness), |()| Exit::Valid)

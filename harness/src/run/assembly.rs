@@ -110,6 +110,7 @@ impl Assembly {
         if let Some(own) = &own {
             test.spec.on.backend().refuse(own)?;
         }
+        test.spec.on = test.spec.on.for_system(&system);
         test.spec.refuse_without_effect()?;
 
         test.spec.command = passwords::reveal_in_command(&test.spec.command)

@@ -81,6 +81,7 @@ impl PreparedTest {
             seed: *seed,
             bug: bug.map(|bug| bug.name().to_owned()),
             black_box: on.is_simulated && !on.checks_invariants,
+            simulated_servers: on.disks == Disks::Traced,
             healing: !spec.no_heal,
             host: Host::here(),
             vm: None,

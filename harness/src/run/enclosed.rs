@@ -45,7 +45,7 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Result<UncheckedRun, HarnessError> {
         let guest = self.load(enclosure, reporter, stop)?;
-        let file = TestFile { vm: Some(guest.identity().clone()), ..self.test_file() };
+        let file = TestFile { vm: guest.identity().cloned(), ..self.test_file() };
 
         self.begin(&file)?;
         let end = self.run_guest(guest.as_ref(), reporter, stop);
@@ -66,7 +66,7 @@ impl PreparedTest {
 
         let spec = self.assembly.reproducible(&self.faults);
         if !self.assembly.test.is_built_in() {
-            let why = "a workload of your own cannot run in a virtual machine";
+            let why = "a workload of your own is in this process, and the test runs in another";
             return Err(HarnessError::new(format!("use --on {}", spec.on.name()), why));
         }
 
@@ -85,12 +85,13 @@ impl PreparedTest {
                     json.unwrap_or_default(),
                 ]
             },
+            has_command: !spec.command.is_empty(),
             seed: self.assembly.seed,
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),
         };
         let guest = enclosure.load(task, &mut |notice| pass_on(notice, reporter), stop)?;
 
-        match self.recorded_machine.as_ref().and_then(|recorded| guest.identity().difference(recorded)) {
+        match self.recorded_machine.as_ref().and_then(|recorded| guest.identity()?.difference(recorded)) {
             None => Ok(guest),
             Some(why) => Err(HarnessError::new("repeat the run exactly", why)
                 .advise("--inexact repeats its operations and faults with today's programs.")),
@@ -109,13 +110,17 @@ impl PreparedTest {
         let on_interrupt = if self.becomes_latest { OnInterrupt::KeepHistory } else { OnInterrupt::Discard };
         guest.run(&self.run_directory.path, &mut |notice| pass_on(notice, reporter), stop, on_interrupt)?;
         self.observations = Observations::read(&self.run_directory.path);
+        let place = if guest.identity().is_some() { "the virtual machine" } else { "the simulator" };
 
         let failed = |why: String| {
-            HarnessError::new(
-                "read the result of the test in the virtual machine",
+            let error = HarnessError::new(
+                format!("read the result of the test in {place}"),
                 format!("{OUTCOME}: {why}"),
-            )
-            .advise("console.log in the run directory has all output of the machine.")
+            );
+            match guest.identity() {
+                Some(_) => error.advise("console.log in the run directory has all output of the machine."),
+                None => error,
+            }
         };
         let path = self.run_directory.path.join(OUTCOME);
         let bytes = fs::read(&path).map_err(|error| failed(error.to_string()))?;
@@ -128,9 +133,7 @@ impl PreparedTest {
             End::Complete => EndReason::Complete,
             End::Interrupted => EndReason::Interrupted,
             End::Violated => EndReason::Violated,
-            End::Failed(why) => {
-                EndReason::Failed(HarnessError::new("run the test in the virtual machine", why))
-            }
+            End::Failed(why) => EndReason::Failed(HarnessError::new(format!("run the test in {place}"), why)),
         })
     }
 
@@ -141,12 +144,15 @@ impl PreparedTest {
         stop: &AtomicBool,
     ) -> Result<(), HarnessError> {
         self.planned_stop = vm::PlannedStop::read().ok();
+        self.becomes_latest = false;
         let cluster = self.take_deployed().into_cluster()?;
         let UncheckedRun { end, stopped, .. } = self.record(cluster, reporter, stop)?;
 
         self.run_directory.write_json(observations::FILE, &self.observations)?;
-        // The host has written its own.
-        let _ = fs::remove_file(self.run_directory.path.join("test.json"));
+        if !shares_run_directory() {
+            // The host has written its own.
+            let _ = fs::remove_file(self.run_directory.path.join("test.json"));
+        }
 
         let end = match end {
             Ok(EndReason::Complete) => End::Complete,
@@ -189,11 +195,18 @@ impl PreparedTest {
     }
 }
 
+/// Returns whether this process is inside an enclosure, and its store is the run directory that the host has begun.
+pub(super) fn shares_run_directory() -> bool {
+    linux::virtual_time::internal::is_inside()
+}
+
 /// Returns the test that the program in the enclosure runs.
 fn inside(spec: TestSpec, Interior { on, store, inputs }: Interior) -> TestSpec {
     // Checking during the run takes time there.
     let fail_fast = Some(spec.fail_fast.unwrap_or(false));
-    TestSpec { on, store, fail_fast, branch: Vec::new(), ..spec }.naming_copies(&inputs)
+    // Otherwise the host copies the enclosure for the branch.
+    let branch = if on.properties().replays_exactly { spec.branch.clone() } else { Vec::new() };
+    TestSpec { on, store, fail_fast, branch, ..spec }.naming_copies(&inputs)
 }
 
 fn pass_on(notice: Notice<'_>, reporter: &mut dyn Reporter) {

@@ -2,6 +2,7 @@
 
 use super::assembly::{Assembly, Recording};
 use super::by_hand::{ByHand, Session};
+use super::enclosed::shares_run_directory;
 use super::main_loop::EndReason;
 use super::masked::{MaskedReporter, mask_reports};
 use super::online_check::OnlineCheck;
@@ -83,7 +84,10 @@ impl PreparedTest {
         let started = jiff::Zoned::now().strftime("%Y%m%dT%H%M%S%.3f").to_string();
         let (spec, name) =
             (&assembly.test.spec, format!("{}-{}", assembly.system.name(), assembly.workload.name));
-        let (run_directory, created) = RunDirectory::create(&spec.store, &name, &started)?;
+        let (run_directory, created) = match shares_run_directory() {
+            true => (RunDirectory { path: spec.store.clone() }, NewDirectories::default()),
+            false => RunDirectory::create(&spec.store, &name, &started)?,
+        };
         let secrets = Secrets::of(spec, &assembly.system);
         secrets.hide_in_log_lines();
         let idle_warden = IdleWarden::before_probes(&spec.on, &run_directory.path, &secrets);
@@ -384,6 +388,9 @@ impl PreparedTest {
 
     /// Writes the first files of the run, and puts the warden in charge. Returns where the events go.
     pub(super) fn begin(&mut self, file: &TestFile) -> Result<HistorySink, HarnessError> {
+        if shares_run_directory() {
+            return Ok(self.sink.insert(HistorySink::new(self.run_directory.create_history()?)).clone());
+        }
         let sink = HistorySink::new(self.run_directory.begin(file, &self.faults.plan)?);
         self.sink = Some(sink.clone());
         self.copy_inputs()?;

@@ -22,7 +22,8 @@ impl IdleWarden {
     /// Starts the warden of a test with the run directory `run`, if its target is probed. If that fails, the test can do without,
     /// or [`IdleWarden::activate`] returns the error.
     pub fn before_probes(on: &Target, run: &Path, secrets: &Secrets) -> IdleWarden {
-        let probes = !on.properties().is_simulated && !vm::is_guest();
+        let probes =
+            !on.properties().is_simulated && !vm::is_guest() && !super::enclosed::shares_run_directory();
         IdleWarden(probes.then(|| start(run, engine(on), secrets).ok()).flatten())
     }
 

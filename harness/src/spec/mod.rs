@@ -208,12 +208,12 @@ impl TestSpec {
         let refusals = [
             (!branch.is_empty() && !on.replays_exactly, "--branch", "it requires --on sim or --on vm"),
             (
-                !self.command.is_empty() && on.is_enclosed,
+                !self.command.is_empty() && on.has_copies,
                 "a command after --",
                 "the machine has only what the definition names: write it there, as `suite` of a [[check]]",
             ),
             (
-                branch.len() > 1 && on.is_enclosed,
+                branch.len() > 1 && on.has_copies,
                 "--branch",
                 "a run in a virtual machine can only branch once",
             ),

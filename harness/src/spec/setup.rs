@@ -127,7 +127,7 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
         Some(definition) => programs::check(args, definition)?,
         None => check_system(args, &system)?,
     }
-    args.on.backend().refuse(&system)?;
+    args.on.clone().for_system(&system).backend().refuse(&system)?;
     Ok(system)
 }
 

@@ -5,6 +5,14 @@ use crate::backends::netns;
 use cluster::HarnessError;
 
 impl Target {
+    /// Like [`Target::for_system`], for a system that may not exist.
+    pub(crate) fn for_system_named(self, name: &str) -> Target {
+        match matches!(self, Target::Sim(_)).then(|| systems::internal::find(name)) {
+            Some(Ok(system)) => self.for_system(&system),
+            _ => self,
+        }
+    }
+
     /// Like [`Target::resolve`], but chooses the target that a program of Maelstrom or a Compose file needs.
     pub(crate) fn resolve_for(self, system: &str) -> Result<(Target, Option<String>), HarnessError> {
         match self {
@@ -12,7 +20,7 @@ impl Target {
             Target::Auto if compose::is_project(system) => {
                 Ok((Target::Docker(EngineOptions::default()), None))
             }
-            other => other.resolve(),
+            other => other.for_system_named(system).resolve(),
         }
     }
 

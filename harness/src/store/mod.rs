@@ -1,5 +1,6 @@
 //! The files of runs.
 
+pub(crate) mod cause;
 pub mod clocks;
 pub(crate) mod evidence;
 pub mod history_file;

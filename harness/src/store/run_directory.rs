@@ -172,6 +172,9 @@ pub struct TestFile {
     /// Whether only clients' observations were checked, not the protocol's invariants.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub black_box: bool,
+    /// Whether the simulator ran the programs of a definition, and no protocol or program for Maelstrom.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) simulated_servers: bool,
     /// Whether faults were repaired before the final reads.
     pub healing: bool,
     /// The machine on which the run took place.
@@ -242,7 +245,7 @@ pub struct RunDirectory {
 
 /// The directories that were created for a run, the innermost first. Those that are empty when this is dropped are
 /// removed, because the run never began. Until then the run directory is locked, which shows that its test is in progress.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct NewDirectories {
     paths: Vec<PathBuf>,
     lock: Option<File>,
@@ -314,7 +317,11 @@ impl RunDirectory {
     pub(crate) fn begin(&self, test: &TestFile, plan: &Plan) -> Result<File, HarnessError> {
         self.write_json("test.json", test)?;
         self.write_plan(plan)?;
+        self.create_history()
+    }
 
+    /// Returns the empty `history.jsonl`.
+    pub(crate) fn create_history(&self) -> Result<File, HarnessError> {
         let path = self.history_path();
         let file = File::options().read(true).write(true).create(true).truncate(true).open(&path);
         file.map_err(|error| HarnessError::new(format!("create {}", path.display()), error))

@@ -210,7 +210,7 @@ fn options_without_effect_on_the_target_are_refused() {
     }
     refused(&["test", "Rafd"], 254, "did you mean \"raft\"?");
     refused(&["test", "cassandra"], 254, "tribunal init DIR");
-    refused(&["test", "etcd", "--on", "sim"], 254, "--on netns");
+    refused(&["test", "etcd", "--on", "sim", "--black-box"], 254, "it applies to protocols");
 }
 
 #[test]

@@ -52,6 +52,7 @@ mod runs;
 mod secrets;
 mod serve;
 mod simulated;
+mod simulated_servers;
 mod sound_programs;
 mod ssh_hosts;
 mod stale_read;

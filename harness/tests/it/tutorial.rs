@@ -128,6 +128,12 @@ fn the_bug_of_the_tutorial_is_found_shrunk_reported_and_mended() {
 }
 
 #[test]
+#[ignore = "real: needs python3 and namespaces"]
+fn the_bug_at_a_crash_point_is_found_shrunk_repeated_and_mended() {
+    follow(&["docs/tutorial/crash-points.md"]);
+}
+
+#[test]
 #[ignore = "soak: compiles two nodes, and sweeps 1,000 seeds"]
 fn soak_the_bug_of_the_raft_node_is_found_shrunk_and_mended() {
     follow(&["docs/tutorial/node.md"]);

@@ -51,6 +51,8 @@ pub struct Task<'t> {
     pub files: Vec<(PathBuf, PathBuf)>,
     /// Returns the arguments of the program, given the name or path that the system has inside.
     pub arguments: &'t dyn Fn(String) -> Vec<String>,
+    /// Whether it has a command of the user, which runs in the working directory of this process.
+    pub has_command: bool,
     /// The seed of all randomness inside.
     pub seed: u64,
     /// The time from which the test continues with another seed, and this seed.
@@ -59,8 +61,11 @@ pub struct Task<'t> {
 
 /// An enclosure with its test, ready to run.
 pub trait Guest {
-    /// Returns the versions of everything that affects the run. With the same ones, it repeats exactly.
-    fn identity(&self) -> &Identity;
+    /// Returns the versions of everything that affects the run. With the same ones, it repeats exactly. `None` if it uses
+    /// the programs of this machine.
+    fn identity(&self) -> Option<&Identity> {
+        None
+    }
 
     /// Runs the test, and unpacks its run directory into `to`. It ends early once `stop` is true.
     ///
@@ -80,10 +85,12 @@ pub trait Guest {
     /// If the test ends earlier, or the enclosure or `on_stop` fails.
     fn open_shell(
         &mut self,
-        until: Time,
-        to: &Path,
-        notify: &mut dyn FnMut(Notice<'_>),
-        stop: &AtomicBool,
-        on_stop: Box<dyn FnOnce() -> Result<(), HarnessError> + '_>,
-    ) -> Result<(), HarnessError>;
+        _until: Time,
+        _to: &Path,
+        _notify: &mut dyn FnMut(Notice<'_>),
+        _stop: &AtomicBool,
+        _on_stop: Box<dyn FnOnce() -> Result<(), HarnessError> + '_>,
+    ) -> Result<(), HarnessError> {
+        Err(HarnessError::new("open a shell", "the nodes of this run are in no virtual machine"))
+    }
 }

@@ -13,9 +13,11 @@ pub struct Properties {
     pub runs_without_files: bool,
     /// Whether tests that run at the same time cannot affect each other.
     pub runs_in_parallel: bool,
-    /// Whether the whole test runs inside an enclosure. Its contents are recorded with the run, and it can be stopped for a
-    /// shell, or be copied for one branch. Code and commands of the user that are outside cannot take part.
+    /// Whether the whole test runs inside an enclosure, so that code of the user in this process cannot take part.
     pub is_enclosed: bool,
+    /// Whether that has copies of the programs, and no others. They are recorded with the run, and it can be stopped for a
+    /// shell, or be copied for one branch.
+    pub has_copies: bool,
     /// How long a run takes.
     pub cost: Cost,
     /// Where the nodes store their data.
@@ -24,6 +26,8 @@ pub struct Properties {
     pub has_live_logs: bool,
     /// Whether the links between clients and nodes can be cut.
     pub cuts_client_links: bool,
+    /// Whether a fault can wait for a system call of a node.
+    pub has_crash_points: bool,
     /// Whether single threads of the nodes can be delayed.
     pub delays_threads: bool,
     /// Whether a run uses what other programs manage, such as a container engine or other hosts. Its effects are not confined
@@ -42,6 +46,8 @@ pub struct Properties {
 pub enum Cost {
     /// A small fraction of it, so a search can afford thousands of runs.
     Low,
+    /// A part of it, so a search can afford a hundred runs.
+    Moderate,
     /// About as long.
     RealTime,
     /// Several times as long, so every run counts.
@@ -55,6 +61,8 @@ pub enum Disks {
     Simulated,
     /// In the run directory. Lossy disks are possible if this machine can mount them there.
     Local,
+    /// In the run directory. The simulator follows their system calls, so lossy disks need no mount.
+    Traced,
     /// On other hosts, which report themselves whether they can mount lossy disks.
     Remote,
     /// In places that existed before the run, where Tribunal cannot mount anything.
@@ -70,10 +78,12 @@ impl Properties {
         runs_without_files: false,
         runs_in_parallel: false,
         is_enclosed: false,
+        has_copies: false,
         cost: Cost::RealTime,
         disks: Disks::Local,
         has_live_logs: true,
         cuts_client_links: false,
+        has_crash_points: false,
         delays_threads: false,
         uses_infrastructure: false,
         needs_namespaces: false,

@@ -67,8 +67,8 @@ impl Enclosure for Machine {
 }
 
 impl Guest for VirtualMachine {
-    fn identity(&self) -> &Identity {
-        &self.identity
+    fn identity(&self) -> Option<&Identity> {
+        Some(&self.identity)
     }
 
     fn run(

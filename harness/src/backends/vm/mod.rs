@@ -31,6 +31,7 @@ impl Backend for VmOptions {
             replays_exactly: true,
             runs_in_parallel: true,
             is_enclosed: true,
+            has_copies: true,
             cost: Cost::High,
             // An engine unpacks the image.
             uses_infrastructure: self.engine.image.is_some(),

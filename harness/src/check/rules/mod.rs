@@ -142,7 +142,8 @@ pub fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
     let own = (!names.is_empty()).then(|| OwnFaultCoverage(names.clone()).check(history, &unlimited));
 
     // Simulated runs are harsh on purpose and count by the thousand. Operations of the user have their own checker.
-    let is_simulated = test.target == "sim" || test.workload.starts_with(workloads::maelstrom::PREFIX);
+    let is_simulated = test.target == "sim" && !test.simulated_servers
+        || test.workload.starts_with(workloads::maelstrom::PREFIX);
     let is_judged = !is_simulated && test.application.operations.is_none();
     let few = is_judged.then(|| checkers::coverage::hardly_succeeded(history)).flatten();
     let required = if test.nemesis_optional { &[] } else { &test.named_faults.planned[..] };

@@ -8,8 +8,8 @@ use super::of_runs::{Trust, trust};
 use super::targets::InfrastructureArgs;
 use super::{
     BenchArgs, CheckArgs, CompareArgs, DoctorArgs, FaultArgs, InitArgs, ListArgs, MergeArgs, MoreInitArgs,
-    MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs, TestArgs, WardenArgs,
-    help, test,
+    MoreReplayArgs, MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs,
+    TestArgs, WardenArgs, help, test,
 };
 use clap::builder::ArgPredicate;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -70,6 +70,8 @@ pub enum Command {
     Replay {
         #[command(flatten)]
         args: ReplayArgs,
+        #[command(flatten)]
+        more: MoreReplayArgs,
         #[command(flatten)]
         trust: Trust,
         #[command(flatten)]

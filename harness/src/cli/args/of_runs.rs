@@ -46,6 +46,8 @@ pub struct CompareArgs {
       what else could have happened after 12 seconds
   tribunal replay store/latest --until anomaly-2s --branches 100
       how often the anomaly occurs again from two seconds before it
+  tribunal replay store/latest --cause
+      the moment from which the anomaly was likely
   tribunal replay bug.tribunal
       a file that `tribunal shrink` wrote, on any machine
 
@@ -76,6 +78,15 @@ pub struct ReplayArgs {
     pub store: PathBuf,
 }
 
+// The options of `tribunal replay` for which `ReplayArgs`, which is public and exhaustive, has no field.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct MoreReplayArgs {
+    /// Find the moment at which the anomaly of an exact run became likely: continue the run N times with other seeds from each of
+    /// up to 16 moments, and draw the result in the report [default: 8]
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "8", value_name = "N", conflicts_with_all = ["until", "times"], value_parser = clap::value_parser!(u32).range(2..=1_000))]
+    pub cause: Option<u32>,
+}
+
 /// Arguments of `tribunal shrink`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(
@@ -93,7 +104,7 @@ pub struct ShrinkArgs {
     #[arg(long, value_parser = nemesis::duration, value_name = "DURATION")]
     pub time_budget: Option<Duration>,
     /// Number of times that a smaller run is tried before it counts as free of the anomaly [default: 3; in
-    /// virtual machines 1; in the simulator 1 to 75, more for smaller runs]
+    /// virtual machines and for simulated servers 1; else in the simulator 1 to 75, more for smaller runs]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub tries: Option<u32>,
     /// Directory for run directories
@@ -167,6 +178,10 @@ pub struct MoreSweepArgs {
     /// Run each seed with the defaults of `tribunal test` [default: --swarm, unless the options name faults or operations]
     #[arg(long, conflicts_with_all = ["suite", "resume"])]
     pub no_swarm: bool,
+    /// Cut the power of nodes just before their writes, syncs, renames and sends, in the simulator. The seeds choose the calls, and
+    /// prefer rare ones (see docs/guides/crash-points.md)
+    #[arg(long, conflicts_with_all = ["suite", "resume", "bug"])]
+    pub crash_points: bool,
     /// Run the tests in pods of this image, as one Job in the current context and namespace of kubectl. --jobs is then the number
     /// of tests in each pod, by default 1 (see docs/guides/kubernetes.md)
     #[arg(long, value_name = "IMAGE", conflicts_with = "shard", help_heading = KUBERNETES, value_parser = image)]

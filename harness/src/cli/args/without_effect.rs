@@ -64,7 +64,7 @@ pub fn without_ignored_options(mut args: TestArgs) -> (TestArgs, Vec<String>) {
 /// Warns of options on the command line that have no effect on this run, and do no harm.
 pub fn warn_without_effect(args: &TestArgs) {
     let on = format!("--on {}", args.on.name());
-    let target = args.target_options().target(args.on).properties();
+    let target = args.target_options().target(args.on).for_system_named(&args.system).properties();
     let types_program = args.infrastructure.engine.static_binary != program::static_of_environment();
     let simulated = target.is_simulated;
 

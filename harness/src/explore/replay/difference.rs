@@ -38,7 +38,10 @@ impl<'r> Original<'r> {
         Original {
             run,
             history: run.run_directory.history_path().canonicalize().ok(),
-            environment_changes: maelstrom::environment_changes(&run.run_directory.path),
+            environment_changes: maelstrom::environment_changes(
+                &run.run_directory.path,
+                run.test.simulated_servers,
+            ),
         }
     }
 
@@ -74,9 +77,9 @@ fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
 fn reason(run: &RecordedRun) -> String {
     let (recorded, own) = (&run.test.version, env!("CARGO_PKG_VERSION"));
 
-    if run.spec.on.properties().is_enclosed {
+    if run.spec.on.properties().has_copies {
         "; this is expected with --inexact, and if a run was interrupted".to_owned()
-    } else if run.test.workload.starts_with(workloads::maelstrom::PREFIX) {
+    } else if run.test.simulated_servers || run.test.workload.starts_with(workloads::maelstrom::PREFIX) {
         "; this is expected if the program, its runtime or its environment has changed, or a run was interrupted or warned of it".to_owned()
     } else if recorded == own {
         "; if neither run was interrupted, please report this bug".to_owned()

@@ -1,5 +1,6 @@
 //! Repeats a recorded run: once, several times, or up to a time from which it continues differently.
 
+mod cause;
 pub mod difference;
 pub mod repeated_runs;
 pub mod stop_time;

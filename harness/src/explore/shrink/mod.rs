@@ -262,7 +262,7 @@ impl Search {
 
     /// Returns whether a run takes so long that every one counts.
     fn is_costly(&self) -> bool {
-        self.target.cost == Cost::High
+        matches!(self.target.cost, Cost::Moderate | Cost::High)
     }
 
     /// Repeats the anomaly with one of the parts of the recorded run that may suffice. Each part is tried with one seed before
@@ -382,7 +382,7 @@ impl Search {
         let tries = self.tries.unwrap_or_else(|| match self.target.cost {
             Cost::Low => (OPERATIONS_PER_CANDIDATE / (candidate.size().0 + 20)).max(1) as u32,
             Cost::RealTime => DEFAULT_TRIES,
-            Cost::High => 1,
+            Cost::Moderate | Cost::High => 1,
         });
 
         let mut seeds = (0..tries).map(|number| candidate.seed.wrapping_add(u64::from(number)));

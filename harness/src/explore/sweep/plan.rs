@@ -5,6 +5,7 @@ use crate::spec::syntax::Syntax;
 use crate::spec::{Target, TestSpec, compose, passwords, programs};
 use cluster::HarnessError;
 use history::formats::decode_text;
+use history::internal::{Access, CallTrigger};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde::{Deserialize, Serialize};
@@ -201,6 +202,17 @@ pub fn specs(combinations: impl Iterator<Item = Vec<String>>, syntax: &dyn Synta
 /// If they are refused.
 pub fn spec(words: &[String], syntax: &dyn Syntax) -> Result<TestSpec, HarnessError> {
     syntax.outline(words).map_err(refused)
+}
+
+/// Returns these options of tests with those of `--crash-points`. The given ones take precedence, and their faults are added.
+pub fn with_crash_points(given: &[String]) -> Vec<String> {
+    let faults =
+        Access::ALL.map(|access| format!("crash@{}", CallTrigger { access, nth: None })).join(",") + ",paced";
+    let usual = [("--on", "sim"), ("--nemesis-interval", "1s"), ("--time-limit", "15s"), ("--rate", "50")];
+
+    let is_given = |flag: &str| given.iter().any(|option| option.split('=').next() == Some(flag));
+    let added = usual.into_iter().filter(|(flag, _)| !is_given(flag)).chain([("--nemesis", &*faults)]);
+    added.flat_map(|(flag, value)| [flag.to_owned(), value.to_owned()]).chain(given.iter().cloned()).collect()
 }
 
 /// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.

@@ -21,6 +21,8 @@ use std::time::Duration;
 const MAX_SHRUNK: usize = 12;
 /// The time limit for shrinking one of them.
 const SHRINK_TIME: Duration = Duration::from_secs(10);
+/// The same for runs of servers, each of which takes seconds.
+const SHRINK_TIME_OF_SERVERS: Duration = Duration::from_secs(60);
 
 /// The smallest runs with the anomalies of a sweep.
 #[derive(Debug, Default)]
@@ -41,7 +43,7 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> Smallest {
         // With slower runs, a search would not get far in its time.
-        let is_cheap = |spec: &TestSpec| spec.on.properties().cost == Cost::Low;
+        let is_cheap = |spec: &TestSpec| spec.on.properties().cost <= Cost::Moderate;
         let cheap = self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(is_cheap));
         let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
 
@@ -68,7 +70,9 @@ impl Sweep {
 
     /// Searches for the smallest run with the anomaly of the run at `path`, and describes it; `None` if there is no result.
     fn shrink_run(&self, run: &RecordedRun, path: &Path, stop: &Arc<AtomicBool>) -> Option<String> {
-        let limits = Limits { time: Some(SHRINK_TIME), tries: None, stop: Arc::clone(stop) };
+        let time =
+            if run.spec.on.properties().cost == Cost::Low { SHRINK_TIME } else { SHRINK_TIME_OF_SERVERS };
+        let limits = Limits { time: Some(time), tries: None, stop: Arc::clone(stop) };
         let mut search =
             Search::of_recorded(run, path, self.directory.join(kept_runs::SMALLEST), limits).ok()?;
         if !search.minimize(|_| {}) {

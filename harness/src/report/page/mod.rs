@@ -5,6 +5,7 @@
 //! text for each operation. All numbers are little-endian.
 
 mod bodies;
+mod cause;
 mod columns;
 mod leases;
 mod node_states;
@@ -12,6 +13,7 @@ mod node_states;
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::markup::escaped;
+use crate::store::cause::Cause;
 use crate::store::clocks;
 use crate::store::node_logs::{self, LogLine};
 use crate::store::observations::Observations;
@@ -139,6 +141,7 @@ impl ReportPage {
             "faults": analysis.faults.iter().map(fault).collect::<Vec<_>>(),
             "reports": reports.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
+            "cause": self.run.as_deref().and_then(Cause::read).and_then(|it| cause::shown(&it)),
             "timeless": window.is_timeless,
             "more": found.saturating_sub(MAX_ANOMALIES),
         })

@@ -692,7 +692,17 @@ function anomalies() {
   const tabs = kinds.length < 2 ? "" : make("div", { class: "row", role: "tablist" }, kinds.map((kind) =>
     make("button", { role: "tab", "data-kind": kind, onclick: () => open(of(kind)[0]) }, of(kind).length > 1 ? `${kind} × ${of(kind).length}` : kind)));
   const more = meta.more ? make("p", { class: "soft" }, `${meta.more} more anomalies are in verdict.json.`) : "";
-  return { element: make("div", {}, tabs, place, more), open };
+  return { element: make("div", {}, tabs, place, more, cause()), open };
+}
+
+/** Returns the section on the moment at which the anomaly became likely, if `replay --cause` has searched for it. */
+function cause() {
+  if (!meta.cause) return null;
+  const { text, svg, jump } = meta.cause, picture = make("div", { class: "chance" });
+  picture.innerHTML = svg; // Drawn by Tribunal from numbers alone.
+  const zoom = () => show(jump[0] - 0.05, jump[1] + 0.05);
+  return make("section", { id: "cause" }, make("h2", {}, "When it became likely"),
+    make("p", {}, text, " ", jump && make("button", { onclick: zoom }, "Show this moment")), picture);
 }
 
 function toAnomaly() {

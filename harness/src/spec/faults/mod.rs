@@ -13,8 +13,10 @@ pub use tolerated::{DEFAULT_FAULTS, tolerated_faults};
 
 use super::TestSpec;
 use cluster::HarnessError;
-use history::{Event, History, Phase, Rng, Time};
+use history::internal::{CallTrigger, Trigger};
+use history::{AwaitedEvent, Event, History, Phase, Rng, Time};
 use nemesis::internal::{Registry, Request, Step};
+use std::time::Duration;
 use systems::internal::SystemSpec;
 
 /// The name of the file in the run directory with a copy of the nemesis file.
@@ -56,19 +58,31 @@ pub fn check_leader<'r>(
     ))
 }
 
+/// How long before its fault a repeated step begins to wait for its crash point: as long as the call may have lasted, and the main
+/// loop may have taken to notice it.
+const BEFORE_CRASH_POINT: Duration = Duration::from_millis(4);
+
 /// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them.
 pub fn recorded_steps(history: &History) -> Vec<Step> {
     let (mut main, mut begin, mut faults) = (false, Time::ZERO, Vec::new());
+    let mut call = None;
     for entry in history.entries() {
         match &entry.event {
+            Event::Noticed { moment: AwaitedEvent::Received(name), .. } => {
+                call = CallTrigger::named(&name.to_string())
+            }
             Event::Phase(phase) => (main, begin) = (*phase == Phase::Main, entry.time),
             Event::Inject(fault) if main => {
-                let at = Time::ZERO + entry.time.since(begin);
-                faults.push(Step::exact(at, (**fault).clone().into()));
+                // No time is exact enough to strike between two system calls again.
+                let when = call.take().map(|call| Trigger::Call(CallTrigger { nth: Some(1), ..call }));
+                let earlier = if when.is_some() { BEFORE_CRASH_POINT } else { Duration::ZERO };
+                let at = Time::ZERO + entry.time.since(begin).saturating_sub(earlier);
+                faults.push(Step { when, ..Step::exact(at, (**fault).clone().into()) });
             }
             _ => {}
         }
     }
+    faults.sort_by_key(|step| step.at);
     faults
 }
 

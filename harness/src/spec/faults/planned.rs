@@ -193,6 +193,14 @@ impl FaultPlanner<'_> {
         }
 
         let properties = self.spec.on.properties();
+        let own = &self.system.application().own;
+        let is_call = when.is_some_and(|trigger| own.crash_point(&trigger.to_string()).is_some());
+        if is_call && !properties.has_crash_points {
+            return Err(
+                "a fault can wait for a system call only with --on sim, and for a system with a definition"
+                    .to_owned(),
+            );
+        }
         if matches!(when, Some(Trigger::Log(_))) && !properties.has_live_logs {
             let why = "triggers need the logs of nodes, which arrive from other hosts only when they exit; use --on netns";
             return Err(why.to_owned());
@@ -200,7 +208,7 @@ impl FaultPlanner<'_> {
         if intent.is_some_and(|intent| intent.named_ends().contains(&End::Clients))
             && !properties.cuts_client_links
         {
-            return Err("links of clients can be cut only with --on netns, docker or vm".to_owned());
+            return Err("links of clients can be cut only with --on netns, docker or vm, and for servers with --on sim".to_owned());
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ use super::registry;
 use crate::backends::interface::Disks;
 use crate::spec::{Faults, Input, TestSpec, suggest};
 use cluster::HarnessError;
+use history::internal::Trigger;
 use history::{MessageKind, Rng};
 use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, describe};
 use std::path::Path;
@@ -72,12 +73,28 @@ impl RequestedFaults {
 
     /// Returns whether nodes get lossy disks: if faults need them, and the target can have them.
     pub fn get_lossy_disks(&self, spec: &TestSpec) -> bool {
-        self.needs(Need::LossyDisks)
+        // Crash points are calls on the files of these disks.
+        let may_need_files = spec.on.properties().has_crash_points && self.has_named_trigger();
+        (self.needs(Need::LossyDisks) || may_need_files)
             && match spec.on.properties().disks {
                 Disks::Local => linux::disk::check_support_at(&spec.store).is_ok(),
-                Disks::Remote => true,
+                Disks::Remote | Disks::Traced => true,
                 Disks::Simulated | Disks::Foreign => false,
             }
+    }
+
+    /// Returns whether a fault waits for a system call, or for a trigger of the definition.
+    fn has_named_trigger(&self) -> bool {
+        let is_named = |when| matches!(when, Some(Trigger::Call(_) | Trigger::Log(_)));
+        match self {
+            RequestedFaults::Listed(file) => {
+                let mut requests =
+                    [&file.list.faults, &file.list.last].into_iter().flat_map(|it| it.or_all(&[]));
+                requests.any(|request| is_named(request.when))
+            }
+            RequestedFaults::Plan(plan) => plan.0.iter().any(|step| is_named(step.when)),
+            RequestedFaults::Default | RequestedFaults::Tolerated => false,
+        }
     }
 
     /// Returns whether clocks may be changed. A cluster that takes its faults by hand begins with an empty plan, and may get any.

@@ -162,7 +162,7 @@ fn rights(spec: &TestSpec) -> Rights {
 /// Returns the memory that a pod requests for a test on such a target, in MiB.
 fn memory_mib(target: Properties) -> u64 {
     match target {
-        Properties { is_enclosed: true, .. } => 4096,
+        Properties { has_copies: true, .. } => 4096,
         Properties { is_simulated: true, .. } => 256,
         _ => 1024,
     }

@@ -1,0 +1,68 @@
+//! The environment of servers in virtual time.
+//!
+//! Even the length of a variable that a program never reads moves its garbage collections, and so changes the run. Programs
+//! therefore get only the variables that they probably need.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+
+/// The variables, and the beginnings of the variables, by which programs and their libraries are found.
+const NAMES: [&str; 7] =
+    ["PATH", "CLASSPATH", "JAVA_HOME", "NODE_PATH", "PERL5LIB", "RUBYLIB", "VIRTUAL_ENV"];
+const PREFIXES: [&str; 4] = ["GEM_", "LD_", "PYTHON", "ERL_"];
+
+/// The values that programs get in place of the user's.
+const FIXED: [(&str, &str); 4] = [
+    ("HOME", "/tmp"),
+    ("LANG", "C.UTF-8"),
+    ("TZ", "UTC"),
+    // Otherwise the first run would change what later ones read.
+    ("PYTHONDONTWRITEBYTECODE", "1"),
+];
+
+pub type Variables = BTreeMap<OsString, OsString>;
+
+/// Returns those of these variables that nodes inherit. `text` is the definition with its scripts, which may name further ones.
+pub fn inherited(all: &Variables, text: &str) -> Variables {
+    let words: BTreeSet<&str> =
+        text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').collect();
+    let is_needed = |name: &str| {
+        NAMES.contains(&name)
+            || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+            || words.contains(name)
+    };
+    let mut needed = all.clone();
+    needed.retain(|name, _| name.to_str().is_some_and(is_needed));
+
+    // Python looks for the packages of `pip install --user` below the home directory.
+    let user_base = all.get(&OsString::from("HOME")).map(|home| Path::new(home).join(".local"));
+    if let Some(base) = user_base.filter(|base| base.join("lib").is_dir() && text.contains("python")) {
+        needed.entry("PYTHONUSERBASE".into()).or_insert(base.into());
+    }
+    needed
+}
+
+/// Returns whether a variable has a password of a repeated run, which the controller needs.
+pub fn has_password(name: &OsStr) -> bool {
+    ["TRIBUNAL_SET_", "TRIBUNAL_CLIENT_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix))
+}
+
+/// Returns these variables with fixed values for some that they lack.
+pub fn completed(variables: Variables) -> Vec<(OsString, OsString)> {
+    let fixed = FIXED.into_iter().map(|(name, value)| (name.into(), value.into()));
+    fixed.chain(variables).collect::<Variables>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_inherit_search_paths_and_what_their_definition_names() {
+        let names = ["DATABASE_URL", "DATABASE", "GITHUB_RUN_ID", "LD_LIBRARY_PATH", "PATH", "USER"];
+        let all = names.into_iter().map(|name| (name.into(), "value".into())).collect();
+        let kept = inherited(&all, "start = ['sh', '-c', 'serve $DATABASE_URL']");
+        assert_eq!(kept.into_keys().collect::<Vec<_>>(), ["DATABASE_URL", "LD_LIBRARY_PATH", "PATH"]);
+    }
+}

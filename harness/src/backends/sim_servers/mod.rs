@@ -1,0 +1,70 @@
+//! `--on sim` for a system with a definition: the whole test runs in a world of machines in virtual time.
+
+mod environment;
+mod world;
+
+use crate::backends::nodes::processes::{self, StartedBy};
+use crate::backends::nodes::program;
+use crate::backends::{Backend, Cost, Deployed, Disks, Properties, Request};
+use cluster::HarnessError;
+use linux::virtual_time::Supervisor;
+use linux::virtual_time::internal::is_inside;
+use live::SimulatedCluster;
+use std::fs;
+use systems::internal::SystemSpec;
+use world::Plan;
+
+/// The backend of servers in virtual time.
+pub struct Servers;
+
+impl Backend for Servers {
+    fn name(&self) -> &'static str {
+        "sim"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            replays_exactly: true,
+            runs_in_parallel: true,
+            is_enclosed: true,
+            cost: Cost::Moderate,
+            disks: Disks::Traced,
+            cuts_client_links: true,
+            has_crash_points: true,
+            delays_threads: true,
+            needs_namespaces: true,
+            ..Properties::PROCESSES
+        }
+    }
+
+    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+        let cluster =
+            processes::cluster(request, program::find()?, StartedBy::Tribunal, SimulatedCluster::new)?;
+        if is_inside() {
+            return Ok(Deployed::Cluster(cluster));
+        }
+
+        let (home, mut text) = match &request.system {
+            SystemSpec::Defined(definition) => (definition.home.clone(), definition.source.clone()),
+            SystemSpec::Protocol(_) => Default::default(),
+        };
+        let scripts = request.details.zip(home.as_ref()).map(|(details, home)| details.scripts_in(home));
+        text.extend(scripts.into_iter().flatten().filter_map(|script| fs::read_to_string(script).ok()));
+
+        // This cluster never starts: it only reports what its like in the world can do.
+        let (abilities, named_faults) = (cluster.abilities(), cluster.named_faults());
+        Ok(Deployed::Enclosure(Box::new(Plan {
+            run: request.home.clone(),
+            home,
+            text,
+            abilities,
+            named_faults,
+        })))
+    }
+
+    fn refuse(&self, _: &SystemSpec) -> Result<(), HarnessError> {
+        // A traced process cannot trace another.
+        let support = if is_inside() { Ok(()) } else { Supervisor::check_support() };
+        support.map_err(|why| HarnessError::new("use --on sim", why).advise("Use --on netns or --on local."))
+    }
+}

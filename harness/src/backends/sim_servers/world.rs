@@ -1,0 +1,162 @@
+//! A world in virtual time as the enclosure of a test.
+
+use super::environment;
+use crate::backends::Target;
+use crate::backends::interface::{Enclosure, Guest, Interior, Task};
+use crate::backends::nodes::program;
+use cluster::internal::NamedFaults;
+use cluster::{Abilities, HarnessError};
+use history::Rng;
+use linux::virtual_time::Output;
+use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, World};
+use live::SimulatedPlatform;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use vm::{Notice, OnInterrupt};
+
+/// How often the progress is shown.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+/// The advice if a program does what the simulator cannot follow.
+const OTHER_TARGETS: &str = "This is a limit of the simulator, not a fault of the system. Use --on netns, or --on vm for runs that repeat exactly.";
+
+/// A world that is yet to be started.
+pub struct Plan {
+    /// The run directory, and the directory of the definition if it is a file.
+    pub run: PathBuf,
+    pub home: Option<PathBuf>,
+    /// The definition with its scripts.
+    pub text: String,
+    pub abilities: Abilities,
+    pub named_faults: NamedFaults,
+}
+
+impl Enclosure for Plan {
+    fn abilities(&self) -> Abilities {
+        self.abilities.clone()
+    }
+
+    fn named_faults(&self) -> NamedFaults {
+        self.named_faults.clone()
+    }
+
+    fn interior(&self) -> Interior {
+        Interior { on: Target::SimulatedServers, store: RUN.into(), inputs: RUN.into() }
+    }
+
+    fn load(
+        &self,
+        task: Task<'_>,
+        notify: &mut dyn FnMut(Notice<'_>),
+        _: &AtomicBool,
+    ) -> Result<Box<dyn Guest>, HarnessError> {
+        let real = |path: &Path| {
+            path.canonicalize().map_err(|error| HarnessError::new(format!("find {}", path.display()), error))
+        };
+        let (run, project) = (real(&self.run)?, self.home.as_deref().map(real).transpose()?);
+        let inside =
+            |path: PathBuf| match project.as_ref().and_then(|project| path.strip_prefix(project).ok()) {
+                Some(relative) => Path::new(PROJECT).join(relative),
+                None => path,
+            };
+
+        let system = match &project {
+            Some(_) => inside(real(Path::new(task.system))?).display().to_string(),
+            None => task.system.to_owned(),
+        };
+        // Only a command of the user depends on where it was typed.
+        let typed_in = task.has_command.then(|| real(Path::new("."))).transpose()?;
+
+        let all = maelstrom::inherited_environment();
+        let of_nodes = environment::inherited(&all, &self.text);
+        maelstrom::record_environment(&run, &of_nodes)
+            .map_err(|error| HarnessError::new("record the environment", error))?;
+        let names: Vec<_> = of_nodes.keys().map(|name| name.to_string_lossy()).collect();
+        notify(Notice::Output(&format!("environment: nodes inherit only {}", names.join(" "))));
+        let search_path = of_nodes.get(&OsString::from("PATH")).cloned().unwrap_or_default();
+
+        let mut of_controller = if task.has_command { all } else { of_nodes.clone() };
+        of_controller.extend(std::env::vars_os().filter(|(name, _)| environment::has_password(name)));
+
+        let layout = Layout {
+            run,
+            program: program::find()?,
+            visible: std::env::split_paths(&search_path)
+                .chain(project.clone())
+                .chain(typed_in.clone())
+                .collect(),
+            directory: typed_in.map(inside),
+            project,
+            controller_environment: environment::completed(of_controller),
+            environment: environment::completed(of_nodes),
+            epoch: maelstrom::EPOCH_NS as u64,
+            control_port: SimulatedPlatform::CONTROL_PORT,
+        };
+        let command =
+            [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
+        Ok(Box::new(Loaded { layout, command, seed: task.seed }))
+    }
+}
+
+/// A world with its test.
+struct Loaded {
+    layout: Layout,
+    command: Vec<OsString>,
+    seed: u64,
+}
+
+impl Guest for Loaded {
+    fn run(
+        &self,
+        _: &Path,
+        notify: &mut dyn FnMut(Notice<'_>),
+        stop: &AtomicBool,
+        on_interrupt: OnInterrupt,
+    ) -> Result<(), HarnessError> {
+        let failed = |why: String| HarnessError::new("run the test in the simulator", why);
+        let started =
+            World::start(self.layout.clone(), self.command.clone(), Rng::new(self.seed).split("world"));
+        let mut world = started.map_err(|why| failed(why).advise("Use --on local."))?;
+
+        let (begin, mut shown, mut is_stopping) = (Instant::now(), Instant::now(), false);
+        let mut output = Output::default();
+        let status = loop {
+            let status = world.advance(&mut output).map_err(|why| failed(why).advise(OTHER_TARGETS))?;
+            if let Some(status) = status {
+                break status;
+            }
+            pass_on_lines(&mut output.errors, notify);
+
+            if stop.load(Ordering::Relaxed) && !std::mem::replace(&mut is_stopping, true) {
+                if on_interrupt == OnInterrupt::Discard {
+                    return Err(failed("it was interrupted".to_owned()));
+                }
+                world.signal(vm::STOP_SIGNAL);
+            }
+            if shown.elapsed() >= PROGRESS_INTERVAL {
+                let (simulated, real) = (world.elapsed().as_secs_f64(), begin.elapsed().as_secs_f64());
+                notify(Notice::Progress(&format!("{simulated:.0} s simulated in {real:.0} s")));
+                shown = Instant::now();
+            }
+        };
+
+        notify(Notice::Progress(""));
+        if let Some(why) = world.inexact() {
+            notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
+        }
+        let last_lines = String::from_utf8_lossy(&output.errors).trim().to_owned();
+        if !status.success() {
+            return Err(failed(format!("Tribunal has ended there with {status}\n{last_lines}")));
+        }
+        last_lines.lines().for_each(|line| notify(Notice::Output(line)));
+        Ok(())
+    }
+}
+
+/// Passes on the complete lines of what the controller has printed.
+fn pass_on_lines(printed: &mut Vec<u8>, notify: &mut dyn FnMut(Notice<'_>)) {
+    let complete = printed.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
+    let lines: Vec<u8> = printed.drain(..complete).collect();
+    String::from_utf8_lossy(&lines).lines().for_each(|line| notify(Notice::Output(line)));
+}

@@ -1,0 +1,69 @@
+//! `tribunal doctor SYSTEM --on sim`: tries whether a definition runs in the simulator, and repeats exactly there.
+
+use crate::cli::terminal::signals;
+use crate::run::{Reporter, RunResult, Test};
+use crate::spec::{Faults, Target, TestSpec};
+use checkers::Verdict;
+use cluster::HarnessError;
+use std::time::{Duration, Instant};
+
+/// The length and the rate of the two tests.
+const TIME: Duration = Duration::from_secs(5);
+const RATE: f64 = 20.0;
+
+/// Keeps the warnings of a run.
+#[derive(Default)]
+struct Warnings(Vec<String>);
+
+impl Reporter for Warnings {
+    fn warning(&mut self, text: &str) {
+        self.0.push(text.to_owned());
+    }
+}
+
+/// Runs a short test without faults twice, and passes each step with its result to `step`.
+///
+/// # Errors
+/// At the first step that fails.
+pub fn try_twice(system: &str, nodes: Option<u16>, step: fn(&str, &str)) -> Result<(), HarnessError> {
+    let store =
+        tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
+    let spec = TestSpec {
+        on: Target::SimulatedServers,
+        nodes,
+        time_limit: TIME,
+        rate: RATE,
+        faults: Faults::List("none".to_owned()),
+        seed: Some(1),
+        store: store.path().to_owned(),
+        ..TestSpec::new(system)
+    };
+    let mut warnings = Warnings::default();
+    let mut run = || Test::from(spec.clone()).prepare()?.run(&mut warnings, &*signals::stop_flag()?);
+
+    let (begin, first) = (Instant::now(), succeeded(run()?)?);
+    step("definition", "valid");
+    let (nodes, tally) = (first.file.nodes, &first.analysis.tally);
+    step("cluster", &format!("{nodes} nodes on sim; {} of {} operations succeeded", tally.ok, tally.calls));
+    let simulated = first.history.entries().last().map_or(0.0, |last| last.time.0 as f64 / 1e9);
+    step("speed", &format!("{simulated:.1} s simulated in {:.1} s", begin.elapsed().as_secs_f64()));
+
+    if succeeded(run()?)?.analysis.digest != first.analysis.digest {
+        let usual = "a program may use something that differs from run to run, such as a file outside its data directory";
+        let why = warnings.0.first().map_or(usual, String::as_str);
+        return Err(HarnessError::new("repeat the test exactly", why).advise("Use --on vm for exact runs."));
+    }
+    step("repetition", "the same seed gives the same history");
+    Ok(())
+}
+
+fn succeeded(mut run: RunResult) -> Result<RunResult, HarnessError> {
+    if let Some(error) = run.failure.take() {
+        return Err(error);
+    }
+    match run.reason().filter(|_| run.verdict() != Verdict::Valid) {
+        None => Ok(run),
+        Some(why) => Err(HarnessError::new("pass a test without faults", why)
+            .advise("Try the same without --on sim, which checks the definition step by step.")),
+    }
+}

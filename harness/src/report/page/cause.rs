@@ -1,0 +1,59 @@
+//! Draws how the chance of an anomaly rises over the time of its run.
+
+use crate::store::cause::{Cause, Moment};
+use serde_json::{Value, json};
+use std::fmt::Write;
+
+/// The size of the plot without its margins, and the margins for the labels.
+const WIDTH: f64 = 720.0;
+const HEIGHT: f64 = 120.0;
+const LEFT: f64 = 48.0;
+const TOP: f64 = 12.0;
+
+/// Returns what the page shows of it: a sentence, a picture, and the period of the jump in seconds.
+pub fn shown(cause: &Cause) -> Option<Value> {
+    let (first, last) = (cause.moments.first()?.time, cause.moments.last()?.time);
+    let x = |moment: Moment| {
+        LEFT + WIDTH * moment.time.since(first).as_secs_f64() / last.since(first).as_secs_f64().max(1e-3)
+    };
+    let y = |chance: f64| TOP + HEIGHT * (1.0 - chance);
+
+    let (width, height, right) = (LEFT + WIDTH + TOP, y(0.0) + 24.0, LEFT + WIDTH);
+    let mut svg = format!(
+        r#"<svg viewBox="0 0 {width} {height}" width="{width}" role="img" font-size="12" fill="currentColor">"#
+    );
+    svg += "<title>The share of branches with the anomaly, by the time at which they begin</title>";
+    for percent in [0, 50, 100] {
+        let level = y(f64::from(percent) / 100.0);
+        let _ = write!(svg, r#"<path d="M{LEFT} {level}H{right}" stroke="var(--line)"/>"#);
+        let _ = write!(
+            svg,
+            r#"<text x="{}" y="{}" text-anchor="end">{percent}%</text>"#,
+            LEFT - 8.0,
+            level + 4.0
+        );
+    }
+    let below = height - 4.0;
+    let _ = write!(
+        svg,
+        r#"<text x="{LEFT}" y="{below}">{first}</text><text x="{right}" y="{below}" text-anchor="end">{last}</text>"#
+    );
+
+    let points: Vec<String> =
+        cause.moments.iter().map(|it| format!("{:.1},{:.1}", x(*it), y(it.chance()))).collect();
+    let _ = write!(
+        svg,
+        r#"<polyline points="{}" fill="none" stroke="var(--invalid)" stroke-width="2"/>"#,
+        points.join(" ")
+    );
+    for moment in cause.moments.iter().copied() {
+        let (x, y, Moment { time, branches, failed }) = (x(moment), y(moment.chance()), moment);
+        let _ = write!(
+            svg,
+            r#"<circle cx="{x:.1}" cy="{y:.1}" r="3.5" fill="var(--invalid)"><title>{time}: {failed} of {branches}</title></circle>"#
+        );
+    }
+
+    let jump = cause.jump().map(|pair| pair.map(|moment| super::seconds(moment.time)));
+    Some(json!({"text": cause.conclusion(), "svg": svg + "</svg>", "jump": jump}))
+}

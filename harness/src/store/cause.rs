@@ -1,0 +1,69 @@
+//! `cause.json`: how likely the anomaly of a run was at several of its moments.
+
+use history::Time;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::path::Path;
+
+/// The name of the file in the run directory.
+pub const FILE: &str = "cause.json";
+
+/// The results of branching a run at several moments.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cause {
+    /// The name of the anomaly.
+    pub anomaly: String,
+    /// The moments, ascending by time.
+    pub moments: Vec<Moment>,
+}
+
+/// The branches from one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Moment {
+    /// Its time in the history.
+    pub time: Time,
+    /// The number of branches, and of those with the anomaly.
+    pub branches: u32,
+    pub failed: u32,
+}
+
+impl Moment {
+    /// Returns the share of the branches that have the anomaly.
+    pub fn chance(self) -> f64 {
+        f64::from(self.failed) / f64::from(self.branches.max(1))
+    }
+}
+
+impl Cause {
+    /// Reads the file of a run; `None` if it is missing or damaged, since it only illustrates the history.
+    pub fn read(run: &Path) -> Option<Cause> {
+        serde_json::from_slice(&fs::read(run.join(FILE)).ok()?).ok()
+    }
+
+    /// Returns the two neighbouring moments between which the chance rises most, if it rises by more than a quarter. Less would
+    /// often be luck. Of equal rises it returns the first.
+    pub fn jump(&self) -> Option<[Moment; 2]> {
+        let rise = |[before, after]: &[Moment; 2]| after.chance() - before.chance();
+        let pairs = self.moments.windows(2).map(|pair| [pair[0], pair[1]]);
+        pairs.rev().max_by(|a, b| rise(a).total_cmp(&rise(b))).filter(|pair| rise(pair) > 0.25)
+    }
+
+    /// Returns what the moments show, as a sentence.
+    pub fn conclusion(&self) -> String {
+        let share = |it: Moment| format!("{} of {}", it.failed, it.branches);
+        match (self.jump(), self.moments.first()) {
+            (Some([before, after]), _) => format!(
+                "Between {} and {}, the chance of the anomaly rises from {} to {} branches.",
+                before.time,
+                after.time,
+                share(before),
+                share(after)
+            ),
+            (None, Some(first)) if first.chance() > 0.5 => format!(
+                "No moment decides: {} branches from the beginning have the anomaly, too. Shrink the run, and try again.",
+                share(*first)
+            ),
+            (None, _) => "The chance of the anomaly jumps at no moment.".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Systems with a definition on `--on sim`.
+
+use crate::test_program::{ProgramResult, install, json_file, latest_digest, run, tribunal};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The user and the group `daemon`.
+const ORDINARY_USER: u32 = 1;
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+fn expect(line: &str, store: &Path, code: i32, text: &str) -> ProgramResult {
+    let ended = run(&words(line), store);
+    assert!(ended.code == Some(code) && ended.transcript().contains(text), "{line}: {}", ended.transcript());
+    ended
+}
+
+/// Writes the example of this name into a new directory.
+fn example(name: &str) -> TempDir {
+    let directory = TempDir::new().expect("there is a temporary directory");
+    expect(&format!("init --example {name} {}/{name}", directory.path().display()), directory.path(), 0, "");
+    directory
+}
+
+/// Runs a test as root, and at the same time as another user, from another directory and with another environment. Both must
+/// give the same history. Returns the output of the first.
+fn twice(options: &str) -> ProgramResult {
+    let [own, other] = [(); 2].map(|()| TempDir::new().expect("there is a temporary directory"));
+    let program = other.path().join("another-name");
+    install(Path::new(env!("CARGO_BIN_EXE_tribunal")), &program);
+    fs::set_permissions(other.path(), fs::Permissions::from_mode(0o777)).expect("the directory is ours");
+
+    let line = format!("test {options} --on sim");
+    let path = "/usr/sbin:/usr/bin:/sbin:/bin";
+    let mut second = Command::new(program);
+    second.args(words(&line)).current_dir(&other).env_clear().env("PATH", path).env("UNRELATED", "value");
+    second.uid(ORDINARY_USER).gid(ORDINARY_USER);
+
+    let [first, second] = std::thread::scope(|scope| {
+        let second = scope.spawn(|| second.output());
+        let first = tribunal(&words(&line), own.path())
+            .env_clear()
+            .env("PATH", path)
+            .env("TRIBUNAL_STORE", own.path())
+            .output();
+        [first, second.join().expect("it does not panic")]
+            .map(|it| ProgramResult::of(it.expect("the program starts")))
+    });
+    let both = format!("{line}: {}{}", first.transcript(), second.transcript());
+    assert!(matches!(first.code, Some(0..=2)) && first.code == second.code, "{both}");
+    assert_eq!(latest_digest(own.path()), latest_digest(&other.path().join("store")), "{both}");
+    first
+}
+
+#[test]
+#[ignore = "real: needs root, Redis and namespaces"]
+fn each_fault_has_its_effect_and_repeats_exactly_for_any_user() {
+    let faults = "partition,partition:isolate:clients,packets,kill,pause,crash,disk:slow,clock,connection";
+    let ended = twice(&format!(
+        "redis --seed 1 --time-limit 20s --rate 10 --nemesis-interval 500ms --nemesis {faults}"
+    ));
+
+    let line = ended.out.lines().find_map(|line| line.strip_prefix("faults:")).unwrap_or_default();
+    let installed = line.split(';').filter(|kind| kind.contains("installed")).count();
+    assert_eq!(installed, 8, "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs Python and namespaces"]
+fn client_programs_and_a_suite_reach_the_nodes() {
+    let directory = example("kv");
+    let store = directory.path().join("store");
+    let suite = "import os, urllib.request as r; assert os.environ['OF_USER'] and os.path.exists('kv.toml'); \
+                 r.urlopen('http://10.77.0.2:7000', b'{\"key\": 999}')";
+    let line = "test kv.toml --on sim --nodes 2 --seed 1 --time-limit 1s --rate 20 --concurrency 1 --workload register --nemesis none";
+    let mut command = tribunal(&[&words(line)[..], &["--", "python3", "-c", suite]].concat(), &store);
+    command.current_dir(directory.path().join("kv")).env("OF_USER", "1");
+
+    let ended = ProgramResult::of(command.output().expect("the program starts"));
+
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+    assert!(!ended.transcript().contains("OF_USER"), "nodes do not get it: {}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs Python and namespaces"]
+fn a_call_that_the_simulator_cannot_follow_is_no_verdict() {
+    let directory = TempDir::new().expect("there is a temporary directory");
+    let code = "import os, threading, time; threading.Timer(9, print).start(); os.execv('/bin/sleep', ['sleep', '99'])";
+    let definition = format!(
+        "name = 'threads'\nnodes = 1\n[[process]]\nname = 'a'\nstart = ['python3', '-c', {code:?}]\nports.client = 1\n\
+         [client]\ndriver = 'redis'\n[guarantees]\nregister = 'linearizable'\nfaults = []"
+    );
+    let file = directory.path().join("threads.toml");
+    fs::write(&file, definition).expect("the directory is ours");
+
+    let why = "n1: a process with several threads executes another program";
+    let ended = expect(&format!("test {} --on sim", file.display()), directory.path(), 255, why);
+    assert!(ended.err.contains("--on netns") && !ended.out.contains("INVALID"), "{}", ended.transcript());
+}
+
+#[test]
+fn crash_points_are_refused_where_they_cannot_be_reached() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    for (line, why) in [
+        (
+            "test raft --on sim --nemesis kill@before-sync",
+            "only with --on sim, and for a system with a definition",
+        ),
+        ("test redis --on local --nemesis kill@before-sync-2", "only with --on sim"),
+        (
+            "test raft --on sim --nemesis kill@before-sync-0",
+            "before-write, before-sync, before-rename, before-send",
+        ),
+    ] {
+        expect(line, store.path(), 254, why);
+    }
+}
+
+#[test]
+fn the_cause_of_a_lost_write_is_found_long_before_the_read_that_shows_it() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let test = "test raft --on sim --nodes 3 --seed 3 --time-limit 5s --rate 20 --nemesis partition --nemesis-interval 1s";
+    let replay = format!("replay {}/latest --cause=4", store.path().display());
+    expect(test, store.path(), 0, "VALID");
+    expect(&replay, store.path(), 255, "the run has no anomaly");
+
+    expect(&format!("{test} --bug acknowledged-before-commit"), store.path(), 1, "5.412s  p12 ← ok 44");
+    expect(&replay, store.path(), 1, "cause:      Between 4.209s and 4.210s");
+
+    let cause = json_file(&store.path().join("latest/cause.json"));
+    let moments = cause["moments"].as_array().expect("it is a list");
+    assert_eq!(moments.last().map(|last| &last["failed"]), Some(&4.into()), "{cause}");
+}
+
+#[test]
+#[ignore = "soak: runs six systems twice with each of several seeds"]
+fn soak_real_systems_keep_their_guarantees_and_repeat_exactly() {
+    let shop = example("shop");
+    fs::set_permissions(shop.path(), fs::Permissions::from_mode(0o755)).expect("the directory is ours");
+    let shop = format!("{}/shop/shop.toml --set mended=true", shop.path().display());
+    let systems = ["etcd --nodes 3", "redis", "postgres", "nats", "zookeeper --nodes 3", &shop];
+
+    for (system, seed) in systems.iter().flat_map(|system| (1..=2).map(move |seed| (system, seed))) {
+        let ended = twice(&format!("{system} --seed {seed} --nemesis all --time-limit 15s --rate 20"));
+        assert_ne!(ended.code, Some(1), "{system}, seed {seed}: {}", ended.transcript());
+    }
+}
+
+#[test]
+#[ignore = "soak: installs etcd 3.4.16 with micromamba, and sweeps its crash points"]
+fn soak_a_sweep_over_crash_points_finds_the_lost_write_of_a_single_etcd_member() {
+    let (old, store) =
+        (Path::new(env!("CARGO_TARGET_TMPDIR")).join("etcd-3.4.16"), TempDir::new().expect("there is one"));
+    if !old.join("bin/etcd").exists() {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "-q", "-y", "-c", "conda-forge", "etcd=3.4.16", "-p"]).arg(&old);
+        assert!(install.status().expect("there is micromamba").success());
+    }
+    let line = "sweep etcd --crash-points --seeds 10 --fail-fast -- --nodes 1";
+
+    let path = format!("{}/bin:/usr/bin:/bin", old.display());
+    let found = ProgramResult::of(
+        tribunal(&words(line), store.path()).env("PATH", path).output().expect("it starts"),
+    );
+    assert!(found.code == Some(1) && found.out.contains("operations, 1 fault"), "{}", found.transcript());
+
+    expect(line, store.path(), 0, "10 valid");
+}
