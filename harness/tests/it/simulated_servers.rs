@@ -61,7 +61,7 @@ fn twice(options: &str) -> ProgramResult {
 #[test]
 #[ignore = "real: needs root, Redis and namespaces"]
 fn each_fault_has_its_effect_and_repeats_exactly_for_any_user() {
-    let faults = "partition,partition:isolate:clients,packets,kill,pause,crash,disk:slow,clock,connection";
+    let faults = "partition,partition:clients/n1,packets,kill,pause,crash,disk:slow,clock,connection";
     let ended = twice(&format!(
         "redis --seed 1 --time-limit 20s --rate 10 --nemesis-interval 500ms --nemesis {faults}"
     ));
@@ -73,19 +73,24 @@ fn each_fault_has_its_effect_and_repeats_exactly_for_any_user() {
 
 #[test]
 #[ignore = "real: needs Python and namespaces"]
-fn client_programs_and_a_suite_reach_the_nodes() {
+fn client_programs_and_a_suite_reach_the_nodes_and_a_suite_that_does_not_is_noticed() {
     let directory = example("kv");
     let store = directory.path().join("store");
-    let suite = "import os, urllib.request as r; assert os.environ['OF_USER'] and os.path.exists('kv.toml'); \
-                 r.urlopen('http://10.77.0.2:7000', b'{\"key\": 999}')";
-    let line = "test kv.toml --on sim --nodes 2 --seed 1 --time-limit 1s --rate 20 --concurrency 1 --workload register --nemesis none";
-    let mut command = tribunal(&[&words(line)[..], &["--", "python3", "-c", suite]].concat(), &store);
-    command.current_dir(directory.path().join("kv")).env("OF_USER", "1");
+    let line = "test kv.toml --on sim --nodes 2 --seed 1 --time-limit 1s --concurrency 1 --rate 20";
+    let with = |options: &str, suite: &str| {
+        let arguments = [&words(line)[..], &words(options), &["--", "bash", "-ec", suite]].concat();
+        let mut command = tribunal(&arguments, &store);
+        command.current_dir(directory.path().join("kv")).env("OF_USER", "1");
+        ProgramResult::of(command.output().expect("the program starts"))
+    };
 
-    let ended = ProgramResult::of(command.output().expect("the program starts"));
+    let asks = "test $OF_USER -a -e kv.toml; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3";
+    let ended = with("--workload register --nemesis none", asks);
+    assert!(ended.code == Some(0) && !ended.out.contains("no node has answered"), "{}", ended.transcript());
+    assert!(!ended.err.contains("OF_USER"), "nodes do not get it: {}", ended.transcript());
 
-    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
-    assert!(!ended.transcript().contains("OF_USER"), "nodes do not get it: {}", ended.transcript());
+    let ended = with("--nemesis partition --nemesis-interval 200ms", "true");
+    assert!(ended.code == Some(2) && ended.out.contains("an answer of any"), "{}", ended.transcript());
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Observes whether the nodes send anything to the machine of the clients while a suite runs.
 //!
 //! A raw socket that is connected to an address gets a copy of each packet from that address, and of no other (raw(7)). It needs
-//! `CAP_NET_RAW` in the network namespace of the clients.
+//! `CAP_NET_RAW` in the network namespace of the clients. In virtual time, the simulator knows the packets.
 
+use linux::virtual_time::internal as world;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use protocols::rpc::NodeAddresses;
 use std::collections::BTreeSet;
@@ -49,6 +50,11 @@ struct Tap {
 
 /// Runs `work`, and returns its result and when a node last sent data meanwhile.
 pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
+    if world::is_inside() {
+        let begin = Instant::now();
+        return (work(), simulated_answer(begin));
+    }
+
     let open = |node| Tap::open(node, variables);
     let Some(mut taps) = variables.nodes.iter().map(open).collect::<Option<Vec<Tap>>>() else {
         return (work(), Answer::Unobserved);
@@ -73,6 +79,13 @@ pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<
         drop(working);
         (result, listener.join().unwrap_or(Answer::Unobserved))
     })
+}
+
+/// Asks the simulator for the last answer since `begin`.
+fn simulated_answer(begin: Instant) -> Answer<Instant> {
+    let Ok(world::Answer::Ago(ago)) = world::Request::LastData.send() else { return Answer::Unobserved };
+    let last = ago.and_then(|ago| Instant::now().checked_sub(ago));
+    last.filter(|last| *last >= begin).map_or(Answer::None, Answer::At)
 }
 
 impl Tap {

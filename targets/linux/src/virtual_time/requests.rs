@@ -102,6 +102,8 @@ pub enum Request {
     Traffic(Vec<(Host, Host)>),
     /// Returns the oldest recorded packets that were not returned yet: [`Answer::Packets`].
     TakePackets,
+    /// Returns how long ago a node's data last reached the clients: [`Answer::Ago`].
+    LastData,
     /// Resets the connections of a node with the controller, or else with other nodes: [`Answer::Count`].
     ResetConnections { host: Host, with_controller: bool },
     /// Lets an empty directory be a disk that can lose data.
@@ -139,6 +141,8 @@ pub enum Answer {
     Traffic(Vec<FrameCounts>),
     /// The time since the world began, in nanoseconds, and some packets. There are more unless these are none.
     Packets(u64, Vec<TracedPacket>),
+    /// How long ago it was, if ever.
+    Ago(Option<Duration>),
     /// A number.
     Count(usize),
     /// What the power cut has destroyed.

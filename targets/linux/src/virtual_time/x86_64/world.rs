@@ -365,6 +365,9 @@ impl Shared {
             Request::Traffic(links) => {
                 Answer::Traffic(links.into_iter().map(|ends| network.counts(ends)).collect())
             }
+            Request::LastData => {
+                Answer::Ago(network.last_data.map(|then| Duration::from_nanos(network.now - then)))
+            }
             Request::TakePackets => {
                 let count = network.traced.len().min(PACKETS_PER_ANSWER);
                 Answer::Packets(network.now, network.traced.drain(..count).collect())

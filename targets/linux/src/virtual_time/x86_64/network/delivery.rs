@@ -151,6 +151,10 @@ impl Network {
     }
 
     fn arrive(&mut self, packet: Packet) {
+        if packet.is_data_for_clients(self) {
+            self.last_data = Some(self.now);
+        }
+
         let Packet { hosts: (_, host), from, to, .. } = packet;
         match packet.body {
             Body::Datagram(ref bytes) => match self.receiver(&packet, Socket::is_datagram) {

@@ -35,6 +35,8 @@ pub struct Network {
     pub woken: BTreeSet<Host>,
     /// The packets between nodes, until the controller takes them.
     pub traced: VecDeque<TracedPacket>,
+    /// When data of a node last reached the clients.
+    pub last_data: Option<u64>,
     sockets: BTreeMap<SocketId, Socket>,
     last_id: SocketId,
     by_inode: BTreeMap<u64, SocketId>,
@@ -88,6 +90,7 @@ impl Network {
     pub fn new(control_port: u16, rng: Rng) -> io::Result<Network> {
         Ok(Network {
             now: 0,
+            last_data: None,
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
             sockets: BTreeMap::new(),

@@ -1,4 +1,4 @@
-//! Records the packets between nodes for the report: those that begin or end connections, and those with data.
+//! Observes packets: those between nodes for the report, and the answers of nodes for the checks of a suite.
 
 use super::tcp::Segment;
 use super::{Body, Network, Packet};
@@ -21,6 +21,14 @@ impl Packet {
             Segment::SynAck | Segment::Ack { .. } | Segment::Probe => return None,
         };
         Some((kind, if *is_for_caller { self.from.port() } else { self.to.port() }))
+    }
+
+    /// Returns whether it has data from a node for the controller's machine, other than the node's status for Tribunal.
+    pub(super) fn is_data_for_clients(&self, network: &Network) -> bool {
+        let is_answer = self.hosts.0 != CONTROLLER && self.hosts.1 == CONTROLLER;
+        is_answer
+            && self.from.port() != network.control_port
+            && matches!(self.kind(), Some(("data" | "datagram", _)))
     }
 
     /// Describes a packet that is sent now; `None` if it is not recorded. Its arrival is still open.
