@@ -117,10 +117,10 @@ impl StoppedProcess {
         let options = usize::try_from(libc::PTRACE_O_TRACESYSGOOD).expect("a small number");
         let seize = || request(libc::PTRACE_SEIZE, id, 0, options);
 
-        // The node's supervisor traces a new program for a moment.
+        // The node's supervisor traces a new program for a moment. A thread that has ended may still be traced by us.
         let (begun, mut seized) = (Instant::now(), seize());
         while seized.is_err() && begun.elapsed() < OTHER_TRACER_TIMEOUT {
-            let is_traced = probe::is_traced(id);
+            let is_traced = probe::is_traced(id) && !has_ended(state(id));
             thread::sleep(Duration::from_millis(1));
             seized = seize();
             if !is_traced {
