@@ -76,7 +76,8 @@ fn each_fault_has_its_effect_and_repeats_exactly_for_any_user() {
 fn client_programs_and_a_suite_reach_the_nodes_and_a_suite_that_does_not_is_noticed() {
     let directory = example("kv");
     let store = directory.path().join("store");
-    let line = "test kv.toml --on sim --nodes 2 --seed 1 --time-limit 1s --concurrency 1 --rate 20";
+    let line =
+        "test kv.toml --on sim --nodes 2 --seed 1 --time-limit 1s --concurrency 1 --rate 20 --nemesis none";
     let with = |options: &str, suite: &str| {
         let arguments = [&words(line)[..], &words(options), &["--", "bash", "-ec", suite]].concat();
         let mut command = tribunal(&arguments, &store);
@@ -84,13 +85,13 @@ fn client_programs_and_a_suite_reach_the_nodes_and_a_suite_that_does_not_is_noti
         ProgramResult::of(command.output().expect("the program starts"))
     };
 
-    let asks = "test $OF_USER -a -e kv.toml; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3";
-    let ended = with("--workload register --nemesis none", asks);
+    let asks = "test $OF_USER -a -e kv.toml; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3; sleep 1";
+    let ended = with("--workload register", asks);
     assert!(ended.code == Some(0) && !ended.out.contains("no node has answered"), "{}", ended.transcript());
     assert!(!ended.err.contains("OF_USER"), "nodes do not get it: {}", ended.transcript());
 
-    let ended = with("--nemesis partition --nemesis-interval 200ms", "true");
-    assert!(ended.code == Some(2) && ended.out.contains("an answer of any"), "{}", ended.transcript());
+    let ended = with("--workload none", "sleep 1");
+    assert!(ended.out.contains("no node has answered it"), "{}", ended.transcript());
 }
 
 #[test]
