@@ -95,7 +95,8 @@ fn of_machine(
     steps.extend(bind(&layout.program, PROGRAM)?);
 
     let hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{address} {name}\n");
-    for (file, contents) in [("hosts", hosts), ("hostname", format!("{name}\n"))] {
+    // Perl reads `shadow` whenever it looks up a user, which would make the runs of root differ from those of other users.
+    for (file, contents) in [("hosts", hosts), ("hostname", format!("{name}\n")), ("shadow", String::new())] {
         let (own, usual) = (staged(OWN).join(file), Path::new("/etc").join(file));
         steps.push(Step::File(text(&own)?, contents.into_bytes()));
         steps.extend(usual.exists().then(|| mount(own, usual, libc::MS_BIND)).transpose()?);
