@@ -206,9 +206,9 @@ pub fn spec(words: &[String], syntax: &dyn Syntax) -> Result<TestSpec, HarnessEr
 
 /// Returns these options of tests with those of `--crash-points`. The given ones take precedence, and their faults are added.
 pub fn with_crash_points(given: &[String]) -> Vec<String> {
-    let faults =
-        Access::ALL.map(|access| format!("crash@{}", CallTrigger { access, nth: None })).join(",") + ",paced";
-    let usual = [("--on", "sim"), ("--nemesis-interval", "1s"), ("--time-limit", "15s"), ("--rate", "50")];
+    let faults = Access::ALL.map(|access| format!("crash@{}", CallTrigger { access, nth: None })).join(",")
+        + ",sparse";
+    let usual = [("--on", "sim"), ("--nemesis-interval", "2s"), ("--time-limit", "20s"), ("--rate", "50")];
 
     let is_given = |flag: &str| given.iter().any(|option| option.split('=').next() == Some(flag));
     let added = usual.into_iter().filter(|(flag, _)| !is_given(flag)).chain([("--nemesis", &*faults)]);
