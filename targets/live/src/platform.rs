@@ -59,7 +59,7 @@ pub trait Platform {
         true
     }
 
-    /// Whether its hosts have a [`Simulation`].
+    /// Whether its hosts have a `Simulation`.
     #[doc(hidden)]
     fn is_simulated(&self) -> bool {
         false

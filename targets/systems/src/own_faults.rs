@@ -136,6 +136,7 @@ impl OwnFaults {
     }
 
     /// Returns the calls for which the trigger with this name waits; `None` if it waits for something else.
+    #[doc(hidden)]
     pub fn crash_point(&self, name: &str) -> Option<CrashPoint> {
         let (access, file, nth) = match self.triggers.get(name) {
             Some(own) => (*own.call.as_ref()?.get_ref(), own.file.clone(), own.nth.map(NonZeroU16::get)),
