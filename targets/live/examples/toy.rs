@@ -1,7 +1,7 @@
 //! The toy system for this crate's tests: every node stores one number, and n1 is the leader.
 //!
 //! `toy n2 READY PARENT ADDRESS PORT PORT PORT PEER…`; clients send `read` or `write N`. Writing 666 makes the node
-//! exit, and 777 is never answered.
+//! exit, 777 is never answered, and after 888 the node needs ever more memory.
 
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
@@ -85,11 +85,23 @@ fn send_heartbeats(socket: &UdpSocket, peer: &str) {
     }
 }
 
+/// Takes 64 KiB more memory every 20 ms, for a minute.
+fn grow() {
+    for _ in 0..3000 {
+        std::hint::black_box(vec![1_u8; 64 << 10].leak());
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
 fn serve(client: &TcpStream, leads: bool) -> std::io::Result<()> {
     let mut answers = client;
     for line in BufReader::new(client).lines() {
         let line = line?;
         match line.strip_prefix("write ").map(str::parse::<i64>) {
+            Some(Ok(888)) => {
+                thread::spawn(grow);
+                answers.write_all(b"done\n")?;
+            }
             _ if !leads => answers.write_all(b"redirect n1\n")?,
             Some(Ok(666)) => {
                 eprintln!("exit requested by a write of 666");

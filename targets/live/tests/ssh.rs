@@ -439,6 +439,8 @@ fn pressure(machines: &Path) {
         std::thread::sleep(Duration::from_millis(20));
     }
     println!("frozen again {:.2} s after its agent was killed", begin.elapsed().as_secs_f64());
+    // A limit has no effect on a node that happens to need no more memory.
+    assert_eq!(bench.write(2, 888), Outcome::Ok(Reply::Done));
     bench.cluster.inject(press(2, Pressure::Memory { spare_kib: 16 })).unwrap();
     let starved = loop {
         // The kernel may kill it for lack of memory before the limit is observed.

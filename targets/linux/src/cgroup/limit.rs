@@ -62,6 +62,8 @@ pub struct AppliedLimit {
     owns_group: bool,
     /// The original settings of the group.
     before: SavedSettings,
+    /// The statistics of the group just before the limit was set.
+    stats_before: CgroupStats,
     /// Whether the limit was removed already.
     released: bool,
 }
@@ -97,9 +99,8 @@ impl AppliedLimit {
         let controller = limit.controller();
         let from = hierarchy.group_of(pids.first().copied().unwrap_or_else(std::process::id), controller)?;
         let group = place::create_group(hierarchy, controller, &from, name)?;
-        let (hierarchy, before) = (hierarchy.clone(), SavedSettings::default());
         // If anything fails from here on, this is dropped, which undoes every change.
-        let mut limit = AppliedLimit { limit, hierarchy, group, owns_group: true, before, released: false };
+        let mut limit = AppliedLimit::unset(limit, hierarchy.clone(), group, true);
         limit.add_processes(pids)?;
         limit.set(|_| Ok(()))?;
         Ok(limit)
@@ -124,10 +125,21 @@ impl AppliedLimit {
             let why = std::io::Error::other("it shares its control group with other processes");
             return Err(CgroupError::new(format!("limit process {pid} alone"), why));
         }
-        let before = SavedSettings::default();
-        let mut limit = AppliedLimit { limit, hierarchy, group, owns_group: false, before, released: false };
+        let mut limit = AppliedLimit::unset(limit, hierarchy, group, false);
         limit.set(note)?;
         Ok(limit)
+    }
+
+    fn unset(limit: Limit, hierarchy: Hierarchy, group: PathBuf, owns_group: bool) -> AppliedLimit {
+        let (before, stats_before) = Default::default();
+        AppliedLimit { limit, hierarchy, group, owns_group, before, stats_before, released: false }
+    }
+
+    /// Returns the statistics of the control group just before the limit was set. Later ones are no baseline: a process can
+    /// reach its limit at once, and be killed for it.
+    #[doc(hidden)]
+    pub fn stats_before(&self) -> CgroupStats {
+        self.stats_before
     }
 
     /// Returns the limit that is in effect.
@@ -195,6 +207,7 @@ impl AppliedLimit {
         let before = SavedSettings::of(self.files()?.iter().map(|(file, _)| self.group.join(file)))?;
         note(&before)?;
         self.before = before;
+        self.stats_before = self.stats()?;
         repeat_while_busy(|| {
             self.files()?.iter().try_for_each(|(file, text)| write(&self.group.join(file), text))
         })?;
@@ -310,7 +323,8 @@ mod tests {
         let before = SavedSettings::of([file.clone()]).unwrap();
         let hierarchy = Hierarchy { unified: true, mount: group.clone(), root: "/".to_owned() };
         let limit = Limit::Cpu { permille: 10 };
-        let mut limit = AppliedLimit { limit, hierarchy, group, owns_group: false, before, released: false };
+        let mut limit = AppliedLimit::unset(limit, hierarchy, group, false);
+        limit.before = before;
         fs::remove_file(&file).unwrap();
         fs::create_dir(&file).unwrap();
         assert!(limit.release().is_err(), "a directory cannot be written");
