@@ -31,7 +31,8 @@ impl PreparedTest {
         };
         let definition = if let SystemSpec::Defined(defined) = system { &defined.source[..] } else { "" };
         let on = spec.on.properties();
-        let cuts_power = on.disks != Disks::Simulated && faults.kinds.contains(&FaultKind::Crash.into());
+        let has_files = on.disks != Disks::Simulated || matches!(system, SystemSpec::Defined(_));
+        let cuts_power = has_files && faults.kinds.contains(&FaultKind::Crash.into());
 
         let [(missing, other_missing), (left_out, other_left_out)] =
             [&faults.missing, &faults.left_out].map(NamedFaults::split);

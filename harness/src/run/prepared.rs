@@ -19,7 +19,7 @@ use crate::spec::{Faults, TestSpec, operations};
 use crate::store::history_sink::HistorySink;
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, NewDirectories, RunDirectory, TestFile};
-use crate::store::{masking, portable};
+use crate::store::{masking, portable, traffic};
 use checkers::{Budget, Report, Verdict};
 use cluster::{Cluster, HarnessError};
 use history::naming::with_nodes;
@@ -515,6 +515,9 @@ impl PreparedTest {
         cluster.remarks().iter().for_each(|remark| reporter.warning(remark));
         self.observations = observer.finish(cluster.take_messages());
         self.observations.epoch_ns = cluster.log_epoch_ns().or(self.observations.epoch_ns);
+        if let Err(error) = traffic::write(&self.run_directory.path, &cluster.traffic()) {
+            reporter.warning(&format!("cannot write {}: {error}", traffic::FILE));
+        }
 
         let is_stopped = stop_main.is_some_and(|flag| flag.load(Ordering::Relaxed));
         self.early_violation = online_check.and_then(OnlineCheck::finish);

@@ -8,6 +8,7 @@ use crate::spec::{programs, setup};
 use crate::store::portable;
 use cluster::HarnessError;
 use history::{MessageKind, Rng};
+use nemesis::internal::{Effect, FaultType, Need, describe};
 use std::path::{Path, PathBuf};
 use systems::drivers::RunFacts;
 use systems::internal::SystemSpec;
@@ -55,6 +56,12 @@ impl Assembly {
 impl Details for Assembly {
     fn named_messages(&self) -> Vec<MessageKind> {
         self.requested.named_messages()
+    }
+
+    fn names_fault_of_files(&self) -> bool {
+        let acts_on_files =
+            |it: &FaultType| it.needs.contains(&Need::LossyDisks) || it.effect == Effect::Data;
+        self.requested.named_kinds(&self.system).iter().map(describe).any(acts_on_files)
     }
 
     fn sample_operations(&self) -> Option<Box<dyn Generator>> {

@@ -219,7 +219,9 @@ impl TestSpec {
             ),
             (!branch.is_sorted_by_key(|branch| branch.at), "--branch", "the times must be in order"),
             (
-                self.disk_model.is_some() && on.disks == Disks::Simulated,
+                self.disk_model.is_some()
+                    && on.disks == Disks::Simulated
+                    && !programs::is_program(&self.system),
                 "--disk-model",
                 "simulated nodes have no file system",
             ),

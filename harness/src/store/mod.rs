@@ -12,3 +12,4 @@ pub mod portable;
 pub mod run_directory;
 pub mod runs;
 pub mod seal;
+pub(crate) mod traffic;

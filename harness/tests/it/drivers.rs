@@ -90,10 +90,11 @@ fn a_correct_http_service_that_reports_everything_with_2xx_is_not_invalid() {
     }
 }
 
-/// Creates an authority, and a certificate for the name `n1` that server and clients use.
-fn create_certificates(directory: &Path) {
+/// Creates an authority, and a certificate for the name `n1` that server and clients use. Both are valid in the simulator's
+/// year, too.
+pub fn create_certificates(directory: &Path) {
     let script = "
-    new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+    new='-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650'
     openssl req -x509 $new -subj /CN=ca -keyout ca.key -out ca.pem
     openssl req -x509 $new -subj /CN=n1 -keyout n1.key -out n1.pem -CA ca.pem -CAkey ca.key \
         -addext subjectAltName=DNS:n1 -addext basicConstraints=CA:false";

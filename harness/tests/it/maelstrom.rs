@@ -70,7 +70,8 @@ fn mistakes_on_the_command_line_are_refused_before_anything_runs() {
         ("--topology ring", "expected one of `line`, `grid`"),
         ("--availability 90", "from 0 to 1"),
         ("--nodes a,c1", "cannot be called \"c1\""),
-        ("--nemesis disk", "get partition, packets, kill, pause and clock"),
+        ("--nemesis disk", "have faults only with --on sim"),
+        ("--nemesis pressure", "get partition, packets, kill, pause, clock, crash"),
         ("--max-latency 5", "only the workloads broadcast and g-set"),
         ("-w echo --key-count 2", "does not apply"),
         (
@@ -183,6 +184,32 @@ fn each_workload_passes_a_sound_node_and_finds_a_planted_bug() {
         project.expect(1, &format!("{line} {bug}"), &[anomaly]);
         project.expect(1, "check store/latest", &[anomaly, "messages for each operation"]);
     }
+}
+
+#[test]
+#[ignore = "real: needs Python and ptrace"]
+fn each_fault_of_disks_passes_a_sound_node_and_finds_a_planted_bug() {
+    let project = Project::of_script(include_str!("maelstrom/journal.py"));
+    let line = "maelstrom test -w g-set --bin node --node-count 1 --rate 20 --time-limit 6 --nemesis-interval 1 --seed 1";
+    for (faults, bug) in [
+        ("crash", "no-sync"),
+        ("disk:write-errors,kill", "ignores-errors"),
+        ("damage:flip-bit", "skips-damage"),
+    ] {
+        project.expect(0, &format!("{line} --nemesis {faults}"), &["installed"]);
+        project.expect(1, &format!("{line} --nemesis {faults} {bug}"), &["lost element"]);
+        project.expect(1, "replay store/latest", &["the same, event for event"]);
+    }
+    project.expect(0, &format!("{line} --nemesis kill no-sync"), &[]);
+}
+
+#[test]
+#[ignore = "real: needs Python and ptrace"]
+fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
+    let project = Project::of_script(include_str!("maelstrom/gossip.py"));
+    let line = "maelstrom test -w broadcast --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
+    project.expect(1, &format!("{line} --nemesis partition --nemesis-interval 1"), &[]);
+    project.expect(1, "shrink store/latest", &["3 operations, 1 fault"]);
 }
 
 #[test]

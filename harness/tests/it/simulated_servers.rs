@@ -1,5 +1,6 @@
 //! Systems with a definition on `--on sim`.
 
+use crate::drivers::create_certificates;
 use crate::test_program::{ProgramResult, install, json_file, latest_digest, run, tribunal};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -61,14 +62,14 @@ fn twice(options: &str) -> ProgramResult {
 #[test]
 #[ignore = "real: needs root, Redis and namespaces"]
 fn each_fault_has_its_effect_and_repeats_exactly_for_any_user() {
-    let faults = "partition,partition:clients/n1,packets,kill,pause,crash,disk:slow,clock,connection";
+    let faults = "partition,partition:clients/n1,packets,kill,pause,crash,disk:slow,clock,connection,thread";
     let ended = twice(&format!(
         "redis --seed 1 --time-limit 20s --rate 10 --nemesis-interval 500ms --nemesis {faults}"
     ));
 
     let line = ended.out.lines().find_map(|line| line.strip_prefix("faults:")).unwrap_or_default();
     let installed = line.split(';').filter(|kind| kind.contains("installed")).count();
-    assert_eq!(installed, 8, "{}", ended.transcript());
+    assert_eq!(installed, 9, "{}", ended.transcript());
 }
 
 #[test]
@@ -88,10 +89,45 @@ fn client_programs_and_a_suite_reach_the_nodes_and_a_suite_that_does_not_is_noti
     let asks = "test $OF_USER -a -e kv.toml; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3; sleep 1";
     let ended = with("--workload register", asks);
     assert!(ended.code == Some(0) && !ended.out.contains("no node has answered"), "{}", ended.transcript());
+    let traffic = json_file(&store.join("latest/traffic.json"));
+    let is_suite =
+        |it: &&serde_json::Value| it["caller"].is_null() && it["server"] == 2 && it["port"] == 7000;
+    let of_clients =
+        traffic.as_array().and_then(|all| all.iter().find(is_suite)).expect("the suite has connected");
+    assert!(
+        ["connects", "bytes", "bytes_back"].iter().all(|it| of_clients[it].as_u64() > Some(0)),
+        "{traffic}"
+    );
     assert!(!ended.err.contains("OF_USER"), "nodes do not get it: {}", ended.transcript());
 
     let ended = with("--workload none", "sleep 1");
     assert!(ended.out.contains("no node has answered it"), "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs root, etcd, openssl and namespaces"]
+fn a_run_with_tls_repeats_exactly() {
+    let directory = TempDir::new().expect("there is a temporary directory");
+    create_certificates(directory.path());
+    let definition = "name = 'tls'\nnodes = 1\n[[process]]\nname = 'etcd'\nports.client = 7000\n\
+        start = ['etcd', '--data-dir={{ data }}', '--listen-client-urls=https://{{ ip }}:7000', \
+        '--advertise-client-urls=https://{{ ip }}:7000', '--cert-file={{ home }}/n1.pem', '--key-file={{ home }}/n1.key']\n\
+        [client]\ndriver = 'etcd'\ntls = { ca = 'ca.pem', server_name = 'n1' }\n[guarantees]\nset = 'yes'";
+    let file = directory.path().join("tls.toml");
+    fs::write(&file, definition).expect("the directory is ours");
+    assert!(
+        Command::new("chmod")
+            .args(["-R", "a+rX"])
+            .arg(directory.path())
+            .status()
+            .is_ok_and(|it| it.success())
+    );
+
+    let ended = twice(&format!(
+        "{} --seed 1 --time-limit 2s --rate 20 --concurrency 2 --nemesis none",
+        file.display()
+    ));
+    assert_eq!(ended.code, Some(0), "{}", ended.transcript());
 }
 
 #[test]

@@ -26,7 +26,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tribunal-agent", &["tribunal-history", LINUX]),
     ("tribunal-node", &["tribunal-history", "tribunal-protocols"]),
     ("tribunal-vm", &["tribunal-history", "tribunal-cluster", "tribunal-live", "tribunal-systems", LINUX]),
-    ("tribunal-maelstrom", &["tribunal-history", "tribunal-cluster", "tribunal-sim", LINUX]),
+    (
+        "tribunal-maelstrom",
+        &["tribunal-history", "tribunal-cluster", "tribunal-sim", "tribunal-agent", LINUX],
+    ),
     (LINUX, &["tribunal-history"]),
     (CRYPTO, &[]),
     (TIERS, &[]),

@@ -37,6 +37,11 @@ pub static FAULT_TYPES: &[FaultType] = &[
             "open TCP connections are reset, as by a firewall that forgets them; not in `all`",
         )
     },
+    FaultType::new(
+        "thread",
+        Effect::Processes,
+        "one thread of a node is paused before a system call, while its others go on; not in `all`",
+    ),
 ];
 
 /// The description that all faults of the user share.

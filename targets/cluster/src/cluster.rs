@@ -126,6 +126,12 @@ pub trait Cluster {
         Vec::new()
     }
 
+    /// Returns what the connections of nodes and clients have carried so far, if that can be observed.
+    #[doc(hidden)]
+    fn traffic(&self) -> Vec<history::internal::ServiceTraffic> {
+        Vec::new()
+    }
+
     /// Makes [`Cluster::next`] return as soon as a node has received a message of one of these kinds, which replace those of
     /// the last call. Does nothing if the cluster cannot distinguish messages.
     fn await_messages(&mut self, _kinds: Vec<MessageKind>) {}

@@ -495,6 +495,11 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         message_logs::take(&self.directory, &self.nodes, epoch_ns)
     }
 
+    fn traffic(&self) -> Vec<history::internal::ServiceTraffic> {
+        let simulation = self.running.as_ref().and_then(|running| running.cluster.hosts.simulation());
+        simulation.map_or_else(Vec::new, |simulation| simulation.traffic())
+    }
+
     fn await_messages(&mut self, mut kinds: Vec<MessageKind>) {
         let Some(Running { cluster, injector, triggers: (awaited, logs), .. }) = &mut self.running else {
             return;

@@ -5,9 +5,9 @@ use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
 use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
-use history::internal::CrashPoint;
+use history::internal::{CrashPoint, ServiceTraffic};
 use history::{FaultKind, NodeId, Rng, Time};
-use linux::virtual_time::internal::Reached;
+use linux::virtual_time::internal::{PausedThread, Reached};
 use nix::unistd::Pid;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -233,6 +233,18 @@ pub trait Simulation {
 
     /// Delays single threads of the nodes at random moments during this time.
     fn delay_threads(&self, time: Duration) -> Result<(), String>;
+
+    /// Pauses one of the next threads of a node that make a system call.
+    fn pause_thread(&self, node: NodeId);
+
+    /// Returns the thread of a node that is paused, if one is.
+    fn paused_thread(&self, node: NodeId) -> Option<PausedThread>;
+
+    /// Lets all paused threads go on, and returns their number.
+    fn resume_threads(&self) -> usize;
+
+    /// Returns what the connections of nodes and clients have carried so far.
+    fn traffic(&self) -> Vec<ServiceTraffic>;
 
     /// Returns the packets between nodes so far. `now` is the time of the cluster.
     fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage>;

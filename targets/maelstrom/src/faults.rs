@@ -1,5 +1,6 @@
 //! Injects and repairs faults.
 
+use crate::disks;
 use crate::nodes::Stage;
 use crate::programs::Programs;
 use cluster::internal::Reported;
@@ -11,8 +12,17 @@ impl Programs {
     pub(crate) fn apply(&mut self, fault: Fault) -> Result<(), HarnessError> {
         let all = self.nodes();
         let result = match &fault {
-            Fault::Start { nodes } => return self.start_nodes(&nodes.clone(), fault),
-            Fault::Repair { kind: FaultKind::Kill } => return self.start_nodes(&all, fault),
+            Fault::Start { nodes } => return self.start_nodes(&nodes.clone(), fault, None),
+            Fault::Repair { kind: FaultKind::Kill } => return self.start_nodes(&all, fault, None),
+            _ if disks::are_needed_by(fault.kind()) && self.disks.is_none() => {
+                FaultResult::Skipped("these nodes have ordinary disks".to_owned())
+            }
+            Fault::Crash { nodes, unsynced } => self.cut_power(nodes, *unsynced)?,
+            Fault::Repair { kind: FaultKind::Crash } => return self.start_nodes(&all, fault, None),
+            Fault::Sicken { nodes, illness } => return self.set_disk_faults(nodes, *illness),
+            Fault::Repair { kind: FaultKind::Disk } => return self.repair_disks(fault),
+            Fault::Damage { nodes, damage } => return self.begin_damage(nodes.clone(), damage.clone()),
+            Fault::Repair { kind: FaultKind::Damage } => return self.repair_damage(fault),
             Fault::Cut { links, .. } => {
                 self.routes.network.cut(links);
                 FaultResult::Installed(fact!("links-cut", "{links} links cut", links = links.len()))
@@ -107,7 +117,8 @@ impl Programs {
         Evidence::join(nodes.iter().map(of_node), ", ")
     }
 
-    fn kill(&mut self, node: NodeId) -> bool {
+    /// Kills a node. Returns whether it was up.
+    pub(crate) fn kill(&mut self, node: NodeId) -> bool {
         let was_up = self.node(node).stage != Stage::Down;
         self.processes.kill(node);
         self.enter(node, Stage::Down);
@@ -133,7 +144,13 @@ impl Programs {
         stage != Stage::Down && was_paused != is_paused && self.processes.set_paused(node, is_paused)
     }
 
-    fn start_nodes(&mut self, nodes: &[NodeId], fault: Fault) -> Result<(), HarnessError> {
+    /// Starts those of these nodes that are down, as the end of a fault or repair. `done` is what that has done before.
+    pub(crate) fn start_nodes(
+        &mut self,
+        nodes: &[NodeId],
+        fault: Fault,
+        done: Option<Evidence>,
+    ) -> Result<(), HarnessError> {
         let mut started = Vec::new();
         for node in nodes.iter().copied() {
             match &mut self.node(node).stage {
@@ -143,26 +160,29 @@ impl Programs {
             }
             started.push(node);
         }
-        self.starting.push((fault, started));
+        self.starting.push((fault, started, done));
         self.report_starts();
         Ok(())
     }
 
     /// Reports the result of each start whose nodes serve, or have been stopped again.
     pub(crate) fn report_starts(&mut self) {
-        for (fault, nodes) in std::mem::take(&mut self.starting) {
+        for (fault, nodes, done) in std::mem::take(&mut self.starting) {
             let stage = |node: &NodeId| &self.nodes[usize::from(node.0 - 1)].stage;
             if nodes.iter().any(|node| {
                 matches!(stage(node), Stage::Preparing(_) | Stage::Silent(_) | Stage::Terminating(true))
             }) {
-                self.starting.push((fault, nodes));
+                self.starting.push((fault, nodes, done));
                 continue;
             }
-            let result = match nodes.is_empty() {
+
+            let started = fact!("started", "was started with its data directory");
+            let seen = Vec::from_iter(
+                done.into_iter().chain((!nodes.is_empty()).then(|| self.each(&nodes, &started))),
+            );
+            let result = match seen.is_empty() {
                 true => FaultResult::Skipped("no node is down".to_owned()),
-                false => FaultResult::Installed(
-                    self.each(&nodes, &fact!("started", "was started with its data directory")),
-                ),
+                false => FaultResult::Installed(Evidence::join(seen, "; ")),
             };
             self.reported.push_back(Reported::injected(fault, result));
         }

@@ -6,6 +6,7 @@
 
 mod calls;
 mod clients;
+mod disks;
 mod environment;
 mod faults;
 mod journal;

@@ -14,6 +14,7 @@ use linux::virtual_time::Program;
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// How long a node may take to answer `init`, and `topology`.
@@ -48,6 +49,8 @@ pub struct Node {
     /// Counts the time limits that it was given. Only the last one holds.
     limits: u32,
     pub is_paused: bool,
+    /// Whether it is down because it has exited by itself.
+    pub has_exited: bool,
     /// The messages of other nodes that wait until it has answered `init`. Many programs could not handle them before.
     pub early: Option<Vec<Message>>,
     /// The ends of its output and of its log that are not a whole line yet.
@@ -60,15 +63,21 @@ pub struct Node {
 }
 
 impl Programs {
-    fn program(&mut self, node: NodeId, file: ProgramFile) -> std::io::Result<Program> {
+    /// Returns the working directory of a node, and creates it if it is missing.
+    pub(crate) fn data_directory(&mut self, node: NodeId) -> Result<PathBuf, HarnessError> {
         let home = match (&self.config.home, &mut self.scratch) {
-            (Some(home), _) => home.canonicalize()?,
-            (None, Some(scratch)) => scratch.path().to_owned(),
-            (None, scratch) => scratch.insert(tempfile::tempdir()?).path().to_owned(),
+            (Some(home), _) => home.canonicalize(),
+            (None, Some(scratch)) => Ok(scratch.path().to_owned()),
+            (None, scratch) => tempfile::tempdir().map(|made| scratch.insert(made).path().to_owned()),
         };
-        let (data, config) = (directory_of(&home, node).join("data"), &self.config);
-        std::fs::create_dir_all(&data)?;
+        let data = home.map(|home| directory_of(&home, node).join("data"));
+        data.and_then(|data| std::fs::create_dir_all(&data).map(|()| data)).map_err(|error| {
+            HarnessError::new(format!("create the data directory of {}", self.name(node)), error)
+        })
+    }
 
+    fn program(&self, file: ProgramFile, data: PathBuf) -> Program {
+        let config = &self.config;
         let mut environment = environment::inherited();
         let own = config.environment.iter().chain(&config.options.environment);
         environment.extend(own.map(|(name, value)| (name.into(), value.into())));
@@ -87,15 +96,14 @@ impl Programs {
             .chain(std::fs::canonicalize(&config.command[0]))
             .chain(config.files.clone())
             .collect();
-        Ok(Program { command, environment: environment.into_iter().collect(), data, visible, pid: 0 })
+        Program { command, environment: environment.into_iter().collect(), data, visible, pid: 0 }
     }
 
     /// Starts a node that is down. Its first input is `init`.
     pub(crate) fn start_node(&mut self, node: NodeId) -> Result<(), HarnessError> {
         let file = ProgramFile::of(&self.config.command[0])?;
-        let program = self.program(node, file).map_err(|error| {
-            HarnessError::new(format!("create the data directory of {}", self.name(node)), error)
-        })?;
+        let data = self.data_directory(node)?;
+        let program = self.program(file, data);
         self.processes.start(node, &program).map_err(|why| self.cannot_run(node, why))?;
 
         *self.node(node) =
@@ -160,6 +168,8 @@ impl Programs {
                 Value::from_iter(names.iter().enumerate().map(|(place, name)| (*name, neighbours(place))));
             self.prepare(node, json!({"type": "topology", "topology": all}));
         } else {
+            // Restoring its files from now on would lose acknowledged writes.
+            self.disks.iter_mut().for_each(|disks| _ = disks.damaged.remove(&node));
             self.enter(node, Stage::Serving);
         }
         true
@@ -266,6 +276,7 @@ impl Programs {
             _ => {
                 let how = format!("{status}{}", self.node(node).log_excerpt());
                 self.reported.push_back(ClusterEvent::Exited { node, how }.into());
+                self.node(node).has_exited = true;
             }
         }
         self.enter(node, Stage::Down);

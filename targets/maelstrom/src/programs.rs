@@ -1,6 +1,7 @@
 //! The cluster: its state, and the loop in which time passes.
 
 use crate::clients::Clients;
+use crate::disks::{self, NodeDisks, Observation};
 use crate::journal::Journal;
 use crate::message::{Address, Message};
 use crate::nodes::{Node, Stage};
@@ -10,7 +11,9 @@ use crate::services::Services;
 use crate::{EPOCH_NS, Options, environment};
 use cluster::internal::Reported;
 use cluster::{Abilities, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage};
-use history::{Call, CallKind, Fault, FaultKind, MessageKind, NodeId, ProcessId, Rng, Time};
+use history::internal::Evidence;
+use history::{Call, CallKind, Fault, FaultKind, FileCorruption, MessageKind, NodeId, ProcessId, Rng, Time};
+use linux::disk::internal::DiskModel;
 use sim::EventQueue;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
@@ -58,8 +61,11 @@ pub struct Programs {
     pub(crate) reported: VecDeque<Reported>,
     /// Whether a node has broken the protocol, after which nothing more happens.
     pub(crate) is_violated: bool,
-    /// The faults whose results wait until nodes have started.
-    pub(crate) starting: Vec<(Fault, Vec<NodeId>)>,
+    /// The faults whose results wait until nodes have started, each with what it has done before.
+    pub(crate) starting: Vec<(Fault, Vec<NodeId>, Option<Evidence>)>,
+    /// The model of the disks if they are to lose data, and those disks while the cluster runs.
+    disk_model: Option<DiskModel>,
+    pub(crate) disks: Option<NodeDisks>,
     /// Has the data of the nodes if there is no run directory. Declared after their processes, so that it outlives them.
     pub(crate) scratch: Option<TempDir>,
 }
@@ -73,6 +79,10 @@ pub(crate) enum Event {
     Overdue(NodeId, u32),
     /// A node gets messages of others, even if it has not answered `init`.
     Release(NodeId),
+    /// The effect of a disk fault is looked for.
+    ObserveDisks(Box<Observation>),
+    /// The files of these nodes are damaged.
+    Damage(Vec<NodeId>, FileCorruption),
 }
 
 impl Programs {
@@ -90,9 +100,18 @@ impl Programs {
             reported: VecDeque::new(),
             is_violated: false,
             starting: Vec::new(),
+            disk_model: None,
+            disks: None,
             scratch: None,
             config,
         }
+    }
+
+    /// Gives the nodes disks that can lose data and fail, if time is virtual.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_lossy_disks(self, model: DiskModel) -> Programs {
+        Programs { disk_model: self.config.is_simulated.then_some(model), ..self }
     }
 
     pub(crate) fn node(&mut self, node: NodeId) -> &mut Node {
@@ -112,6 +131,8 @@ impl Programs {
                 Event::Timeout(process, call) => self.time_out(process, call),
                 Event::Release(node) => self.release(node),
                 Event::Overdue(node, limit) => self.handle_overdue(node, limit)?,
+                Event::ObserveDisks(observation) => self.observe_disks(*observation)?,
+                Event::Damage(nodes, damage) => self.damage(nodes, damage)?,
             }
             return Ok(true);
         }
@@ -143,9 +164,16 @@ impl Programs {
             | FaultKind::Kill
             | FaultKind::Pause
             | FaultKind::Clock => None,
-            _ => {
-                Some("programs that speak Maelstrom's protocol get partition, packets, kill, pause and clock")
+            _ if !disks::are_needed_by(kind) => Some(
+                "programs that speak Maelstrom's protocol get partition, packets, kill, pause, clock, crash, disk and damage",
+            ),
+            _ if !self.config.is_simulated => {
+                Some("the disks of such programs have faults only with --on sim")
             }
+            _ => self
+                .disk_model
+                .is_none()
+                .then_some("such programs get it only if it is named, as in --nemesis"),
         }
     }
 }
@@ -188,9 +216,12 @@ impl Cluster for Programs {
 
     fn start(&mut self) -> Result<(), HarnessError> {
         let failed = |why| HarnessError::new("run programs in virtual time", why).advise("Use --on local.");
+        let disks = self.disk_model.map(|model| NodeDisks::new(model, &self.config.rng.split("disks")));
+        self.disks = disks.transpose().map_err(failed)?;
+        let lossy = self.disks.as_ref().map(|disks| disks.lossy.clone());
         self.processes = match self.config.is_simulated {
             true => Box::new(
-                SimulatedProcesses::new(self.names.len() as u16, self.config.rng.split("processes"))
+                SimulatedProcesses::new(self.names.len() as u16, lossy, self.config.rng.split("processes"))
                     .map_err(failed)?,
             ),
             false => Box::new(RealProcesses::new()),
@@ -201,6 +232,9 @@ impl Cluster for Programs {
             self.journal.error = Some(format!("{} is incomplete: {error}", environment::ENVIRONMENT_FILE));
         }
 
+        if self.disks.is_some() {
+            self.nodes().into_iter().try_for_each(|node| self.mount_disk(node))?;
+        }
         self.nodes().into_iter().try_for_each(|node| self.start_node(node))?;
         while self.serving().len() < self.nodes.len() {
             self.step(Time::NEVER)?;
@@ -301,6 +335,7 @@ impl Cluster for Programs {
     fn stop(&mut self) -> Result<(), HarnessError> {
         // This ends all processes, and frees the thread from its processor.
         self.processes = Box::new(RealProcesses::new());
+        self.disks = None;
         self.journal.flush();
         Ok(())
     }

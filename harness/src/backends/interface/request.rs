@@ -73,6 +73,9 @@ pub trait Details {
     /// Returns the kinds of messages that its faults name.
     fn named_messages(&self) -> Vec<MessageKind>;
 
+    /// Returns whether one of its faults acts on disks or files, and was chosen by its name and not as one of `all`.
+    fn names_fault_of_files(&self) -> bool;
+
     /// Returns operations that are the same for all seeds, if the seed draws faults that can aim at the messages they cause.
     fn sample_operations(&self) -> Option<Box<dyn Generator>>;
 

@@ -70,7 +70,10 @@ pub fn cluster(request: &Request<'_>, clock: Clock) -> Result<Box<dyn Cluster>, 
     {
         config.messages.extend(usual_messages(&config, calls));
     }
-    Ok(Box::new(Programs::new(config)))
+
+    let (cluster, model) =
+        (Programs::new(config), request.disk_model.unwrap_or(definition.application().disk_model));
+    Ok(Box::new(if details.names_fault_of_files() { cluster.with_lossy_disks(model) } else { cluster }))
 }
 
 /// Makes the program of a command absolute, and the arguments that name files in one of the `homes`: a node works in its data directory.

@@ -51,6 +51,8 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// By default, a smaller run is simulated with this number divided by its number of operations as the number of seeds: small
 /// runs take little time and depend more on the random delays.
 const OPERATIONS_PER_CANDIDATE: usize = 1_500;
+/// The same for nodes that are programs, whose runs take tenths of seconds.
+const OPERATIONS_PER_CANDIDATE_OF_PROGRAMS: usize = 100;
 /// The largest number of operations and faults between which pauses are shortened.
 const MAX_PAUSES: usize = 80;
 
@@ -105,6 +107,8 @@ pub struct Search {
     target: Properties,
     /// Whether the definition fixes the number of nodes.
     has_roles: bool,
+    /// Whether the nodes are programs that speak Maelstrom's protocol.
+    runs_programs: bool,
     /// Whether a check of the definition has found the anomaly.
     is_rule: bool,
     /// The number of runs that may end without the anomaly before a candidate is given up; `None` to choose it by the
@@ -164,13 +168,14 @@ impl Search {
         };
 
         let test = test.checking_only(only_check);
+        let runs_programs = file.workload.starts_with(workloads::maelstrom::PREFIX);
         Ok(Search {
             recorded_parts,
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
             best: whole,
             is_rule: file.application.checks.contains(&report.checker),
-            has_roles: !file.application.nodes.is_empty()
-                && !file.workload.starts_with(workloads::maelstrom::PREFIX),
+            has_roles: !file.application.nodes.is_empty() && !runs_programs,
+            runs_programs,
             base: test.with(without_parts),
             target,
             tries: limits.tries,
@@ -211,7 +216,22 @@ impl Search {
     /// Searches, and passes the progress to `status`. Returns whether the anomaly has occurred again.
     pub fn minimize(&mut self, status: fn(&str)) -> bool {
         self.status = status;
-        self.reproduce().map(|first| self.leave_out(first)).is_some()
+        let Some(first) = self.reproduce() else { return false };
+
+        // Most parts can be left out at the first attempt. Other seeds are worth their time only when little is left.
+        let tries = self.tries;
+        let begins_quickly = self.runs_programs && self.target.cost == Cost::Low;
+        self.tries = if begins_quickly { Some(1) } else { tries };
+        if !self.is_costly() {
+            self.leave_out_unrelated(first);
+        }
+        self.leave_out();
+
+        self.tries = tries;
+        if begins_quickly {
+            self.leave_out();
+        }
+        true
     }
 
     /// Repeats the smallest run on a real cluster, where one run with the anomaly may have been luck. Returns how many of how many
@@ -243,7 +263,7 @@ impl Search {
     fn reproduce(&mut self) -> Option<FoundAnomaly> {
         let (whole, tries) = (self.best.clone(), self.tries);
 
-        if self.is_costly() || self.is_rule {
+        if self.is_costly() || self.is_rule || self.runs_programs {
             self.tries = if self.is_costly() { tries } else { Some(1) };
             let first = self.reproduce_in_parts(whole.seed);
             self.tries = tries;
@@ -276,10 +296,7 @@ impl Search {
     }
 
     /// Leaves out parts until none can be left out any more.
-    fn leave_out(&mut self, first: FoundAnomaly) {
-        if !self.is_costly() {
-            self.leave_out_unrelated(first);
-        }
+    fn leave_out(&mut self) {
         loop {
             let before = self.best.size();
             self.leave_out_faults();
@@ -379,8 +396,10 @@ impl Search {
 
     /// Makes a candidate the best one if its run shows the anomaly.
     fn accept(&mut self, candidate: Candidate) -> Option<FoundAnomaly> {
+        let operations =
+            if self.runs_programs { OPERATIONS_PER_CANDIDATE_OF_PROGRAMS } else { OPERATIONS_PER_CANDIDATE };
         let tries = self.tries.unwrap_or_else(|| match self.target.cost {
-            Cost::Low => (OPERATIONS_PER_CANDIDATE / (candidate.size().0 + 20)).max(1) as u32,
+            Cost::Low => (operations / (candidate.size().0 + 20)).max(1) as u32,
             Cost::RealTime => DEFAULT_TRIES,
             Cost::Moderate | Cost::High => 1,
         });

@@ -14,9 +14,9 @@ use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::markup::escaped;
 use crate::store::cause::Cause;
-use crate::store::clocks;
 use crate::store::node_logs::{self, LogLine};
 use crate::store::observations::Observations;
+use crate::store::{clocks, traffic};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use checkers::{Anomaly, Report, Verdict};
@@ -142,6 +142,7 @@ impl ReportPage {
             "reports": reports.collect::<Vec<_>>(),
             "anomalies": anomalies(self, analysis, history, window, columns),
             "cause": self.run.as_deref().and_then(Cause::read).and_then(|it| cause::shown(&it)),
+            "traffic": self.run.as_deref().map(traffic::read).unwrap_or_default(),
             "timeless": window.is_timeless,
             "more": found.saturating_sub(MAX_ANOMALIES),
         })

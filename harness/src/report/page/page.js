@@ -773,7 +773,19 @@ function tables() {
         make("td", {}, fault.fault), make("td", {}, fault.result), make("td", {}, fault.evidence))))));
   const logs = meta.logs.length && make("div", {}, make("h2", {}, "Logs of the nodes"), make("p", { class: "soft", id: "lines" }),
     make("div", { class: "scroll" }, make("table", { class: "events", id: "logs" })), make("p", { class: "soft" }, "Times are those of the nodes' own clocks."));
-  return make("section", {}, logs || "", make("h2", {}, "Checkers"), reports, faults ? make("h2", {}, "Faults") : "", faults || "");
+  return make("section", {}, logs || "", make("h2", {}, "Checkers"), reports, faults ? make("h2", {}, "Faults") : "", faults || "", traffic());
+}
+
+/** Returns the table of the connections and bytes between the nodes, if they were observed. */
+function traffic() {
+  if (!meta.traffic.length) return "";
+  const end = (node) => (node === null ? "clients" : nameOf(node));
+  const count = (number) => make("td", { class: "number" }, number.toLocaleString("en"));
+  const rows = meta.traffic.map((it) => make("tr", {}, make("td", {}, end(it.caller)), make("td", {}, `${end(it.server)}:${it.port}`),
+    [it.connects, it.resets, it.bytes, it.bytes_back].map(count)));
+  const head = make("tr", {}, ["from", "to", "connects", "resets", "bytes sent", "bytes returned"].map((name) => make("th", {}, name)));
+  return make("div", { id: "traffic" }, make("h2", {}, "Connections"), make("div", { class: "scroll" }, make("table", {}, head, rows)),
+    make("p", { class: "soft" }, "What was lost and sent again counts each time."));
 }
 
 function openAddress() {

@@ -4,9 +4,9 @@ use super::registry;
 use crate::backends::interface::Disks;
 use crate::spec::{Faults, Input, TestSpec, suggest};
 use cluster::HarnessError;
-use history::internal::Trigger;
+use history::internal::{Kind, Trigger};
 use history::{MessageKind, Rng};
-use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, describe};
+use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
 use std::path::Path;
 use systems::internal::SystemSpec;
 
@@ -68,6 +68,28 @@ impl RequestedFaults {
             RequestedFaults::Plan(plan) => {
                 plan.0.iter().any(|step| describe(&step.action.kind()).needs.contains(&need))
             }
+        }
+    }
+
+    /// Returns the kinds that are named, by the user or else by the guarantees of the system. `all` names none.
+    pub fn named_kinds(&self, system: &SystemSpec) -> Vec<Kind> {
+        let kinds = |selection: &Selection| {
+            Vec::from_iter(selection.or_all(&[]).iter().map(|it| it.intent.kind.clone()))
+        };
+        let documented = || {
+            super::registry(system).parse_selection(&system.survives()).map_or(Vec::new(), |it| kinds(&it))
+        };
+        let listed = |selection: &Selection| {
+            if *selection == Selection::All { documented() } else { kinds(selection) }
+        };
+
+        match self {
+            RequestedFaults::Default => {
+                Vec::from_iter(documented().into_iter().filter(super::tolerated::is_default))
+            }
+            RequestedFaults::Tolerated => documented(),
+            RequestedFaults::Listed(file) => [listed(&file.list.faults), listed(&file.list.last)].concat(),
+            RequestedFaults::Plan(plan) => plan.0.iter().map(|step| step.action.kind()).collect(),
         }
     }
 

@@ -4,10 +4,12 @@ mod call_name;
 mod end;
 mod evidence;
 mod fault;
+mod traffic;
 mod trigger;
 
 pub use call_name::CallName;
 pub use end::End;
 pub use evidence::{Evidence, Fact, FaultResult};
 pub use fault::{Fault, Kind, OpenFault};
+pub use traffic::ServiceTraffic;
 pub use trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};

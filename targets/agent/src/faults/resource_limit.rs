@@ -160,7 +160,10 @@ mod tests {
             sleep(Duration::from_millis(2));
         }
         let (mut limit, group) = (ResourceLimit::default(), || Group::New(name("node").unwrap()));
-        assert!(!limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen, "as it was before the limit");
+        assert!(
+            !limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen,
+            "as it was before the limit"
+        );
         assert!(limit.stats().unwrap().frozen);
         let path = cgroup::find(&name("node").unwrap()).remove(0);
         let members = fs::read_to_string(path.join("cgroup.procs")).unwrap();

@@ -1,6 +1,8 @@
 //! Disk faults, and counts of their effects.
 
 use super::durability::DiskModel;
+use history::internal::Evidence;
+use history::{DiskFault, Rng, Unsynced, fact};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -19,6 +21,22 @@ pub struct DiskFaults {
     /// The additional duration of each sync. Until the sync ends, it makes nothing durable. Other requests do not wait
     /// for it.
     pub sync_delay: Duration,
+}
+
+#[doc(hidden)]
+impl From<DiskFault> for DiskFaults {
+    fn from(fault: DiskFault) -> DiskFaults {
+        let healthy = DiskFaults::default();
+        match fault {
+            DiskFault::ReadErrors => DiskFaults { fail_reads: true, ..healthy },
+            DiskFault::WriteErrors => DiskFaults { fail_writes: true, ..healthy },
+            DiskFault::SyncErrors => DiskFaults { fail_syncs: true, ..healthy },
+            DiskFault::Full => DiskFaults { full: true, ..healthy },
+            DiskFault::SlowSyncs { delay_ms } => {
+                DiskFaults { sync_delay: Duration::from_millis(u64::from(delay_ms)), ..healthy }
+            }
+        }
+    }
 }
 
 impl DiskFaults {
@@ -88,6 +106,44 @@ pub struct PowerCut {
     pub names: Vec<String>,
     /// Whether calls of sync(2) and syncfs(2) would have reached the disk.
     pub sees_syncs: bool,
+}
+
+impl DiskCounters {
+    /// Describes what a fault has done since the counters were `before`; `None` if it has affected no request.
+    #[doc(hidden)]
+    pub fn effect_since(&self, before: &DiskCounters) -> Option<Evidence> {
+        match (
+            self.errors.saturating_sub(before.errors),
+            self.delayed_syncs.saturating_sub(before.delayed_syncs),
+        ) {
+            (0, 0) => None,
+            (0, count) => Some(fact!("syncs-slow", "{count} syncs were slow so far", count)),
+            (count, _) => Some(fact!("requests-failed", "{count} requests failed so far", count)),
+        }
+    }
+}
+
+impl PowerCut {
+    /// Returns the seed with which a power cut tears unsynced writes; `None` if it loses them all. Without `unsynced`, either is
+    /// equally likely.
+    pub fn draw_tear(unsynced: Option<Unsynced>, rng: &mut Rng) -> Option<u64> {
+        let (clean, seed) = (rng.coin(0.5), rng.bits());
+        unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn).then_some(seed)
+    }
+
+    /// Describes it for a history.
+    pub fn evidence(&self, torn: bool) -> Evidence {
+        let (cut, how) = (self, if torn { "torn: " } else { "" });
+        fact!(
+            "power-cut",
+            "{how}{cut}",
+            torn,
+            losses = cut.losses,
+            model = cut.model,
+            files = &cut.files,
+            names = &cut.names
+        )
+    }
 }
 
 impl std::fmt::Display for PowerCut {

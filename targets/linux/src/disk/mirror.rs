@@ -127,10 +127,11 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// Returns the disk for an empty directory. Its durable state is kept beside that, until this is dropped.
+    /// Returns the disk for a directory, whose contents count as durable. Its durable state is kept beside that, until this is
+    /// dropped.
     pub fn new(ordinary: &Path) -> io::Result<Mirror> {
         let durable = ordinary.with_extension("durable");
-        fs::create_dir(&durable)?;
+        super::snapshot(ordinary, &durable).map_err(io::Error::other)?;
         let mut mirror = Mirror {
             faults: DiskFaults::default(),
             counters: DiskCounters::default(),
@@ -144,6 +145,9 @@ impl Mirror {
         };
         mirror.set_time(Duration::ZERO)?;
         mirror.set_model(DiskModel::default())?;
+
+        // The ordinary files are made anew, so that each has its twin.
+        mirror.restore(ROOT, Path::new(""), &mut Restoration::default())?;
         Ok(mirror)
     }
 
@@ -356,6 +360,7 @@ impl Mirror {
 }
 
 /// What is known while the ordinary files are made equal to the durable ones.
+#[derive(Default)]
 struct Restoration {
     /// The numbers of the ordinary files before the power cut.
     before: BTreeMap<FileId, u64>,

@@ -25,12 +25,12 @@ pub use x86_64::{Sandbox, Supervisor};
 pub mod internal {
     pub use super::layout::{Layout, PROGRAM, PROJECT, RUN};
     pub use super::requests::{
-        Answer, CONTROLLER, Host, LinkFaults, Reached, Request, TracedPacket, address_of,
+        Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, TracedPacket, address_of,
     };
     #[cfg(not(target_arch = "x86_64"))]
-    pub use super::unsupported::World;
+    pub use super::unsupported::{Disks, World};
     #[cfg(target_arch = "x86_64")]
-    pub use super::x86_64::World;
+    pub use super::x86_64::{Disks, World};
     pub use crate::world_mark::is_inside;
 }
 

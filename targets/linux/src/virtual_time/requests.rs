@@ -4,7 +4,7 @@ use crate::clock::{ClockChange, ClockShifts};
 use crate::disk::internal::{DiskModel, PowerCut};
 use crate::disk::{DiskCounters, DiskFaults};
 use crate::net::{FrameCounts, Impairment};
-use history::internal::{Access, CrashPoint};
+use history::internal::{Access, CrashPoint, ServiceTraffic};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -61,6 +61,17 @@ pub struct Reached {
     pub subject: String,
 }
 
+/// A thread that a fault holds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PausedThread {
+    /// Its id on its machine.
+    pub id: i32,
+    /// Its name, which is that of its program unless it has set another.
+    pub name: String,
+    /// The system call before which it stands.
+    pub call: String,
+}
+
 /// A packet between two nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TracedPacket {
@@ -106,7 +117,7 @@ pub enum Request {
     LastData,
     /// Resets the connections of a node with the controller, or else with other nodes: [`Answer::Count`].
     ResetConnections { host: Host, with_controller: bool },
-    /// Lets an empty directory be a disk that can lose data.
+    /// Lets a directory be a disk that can lose data.
     Mount(Host, PathBuf),
     /// Makes everything on that disk durable, and follows this model from now on.
     SetDiskModel(Host, DiskModel),
@@ -120,6 +131,14 @@ pub enum Request {
     TakeReached,
     /// Delays threads of nodes often and for long during this time.
     DelayThreads(Duration),
+    /// Pauses one of the next threads of a machine that make a system call.
+    PauseThread(Host),
+    /// Returns the paused thread of a machine: [`Answer::Thread`].
+    PausedThread(Host),
+    /// Lets all paused threads go on: [`Answer::Count`].
+    ResumeThreads,
+    /// Returns what the connections have carried so far: [`Answer::Services`].
+    Services,
     /// Makes all later random choices with another seed.
     Reseed(u64),
 }
@@ -143,6 +162,10 @@ pub enum Answer {
     Packets(u64, Vec<TracedPacket>),
     /// How long ago it was, if ever.
     Ago(Option<Duration>),
+    /// A thread, if there is one.
+    Thread(Option<PausedThread>),
+    /// The traffic of each caller with each port.
+    Services(Vec<ServiceTraffic>),
     /// A number.
     Count(usize),
     /// What the power cut has destroyed.

@@ -1,5 +1,6 @@
 //! The interface of virtual time on processors that it does not support.
 
+use super::requests::{Answer, Host, Request};
 use super::{Clocks, Output, Program, State};
 use history::Rng;
 use std::convert::Infallible;
@@ -71,6 +72,31 @@ impl World {
     pub fn signal(&mut self, _: i32) {}
 
     pub fn advance(&mut self, _: &mut Output) -> Result<Option<std::process::ExitStatus>, String> {
+        match self.0 {}
+    }
+}
+
+/// The disks of sandboxes on x86-64. On this processor there is no value of this type.
+#[derive(Debug, Clone)]
+pub struct Disks(Infallible);
+
+#[expect(missing_docs, reason = "the methods are those for x86-64, and exist so that callers compile")]
+impl Disks {
+    pub fn new(_: &Rng) -> Result<Disks, String> {
+        Supervisor::new().map(|supervisor| Disks(supervisor.0))
+    }
+
+    pub fn mount(&self, _: Host, _: &std::path::Path) -> Result<(), String> {
+        match self.0 {}
+    }
+
+    pub fn set_time(&self, _: u64) {}
+
+    pub fn execute(&self, _: Request) -> Result<Answer, String> {
+        match self.0 {}
+    }
+
+    pub fn spawn(&self, _: &mut Supervisor, _: Host, _: &Program, _: &Rng) -> Result<Sandbox, String> {
         match self.0 {}
     }
 }

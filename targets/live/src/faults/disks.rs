@@ -10,7 +10,7 @@ use agent::internal::{DiskAnswer, DiskRequest};
 use cluster::HarnessError;
 use history::internal::{Evidence, FaultResult};
 use history::{DiskFault, NodeId, Rng, Unsynced, fact};
-use linux::disk::internal::DiskModel;
+use linux::disk::internal::{DiskModel, PowerCut};
 use linux::disk::{DiskCounters, DiskFaults};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -125,11 +125,7 @@ impl LossyDisks {
         unsynced: Option<Unsynced>,
         may_sync_all: bool,
     ) -> Result<Evidence, String> {
-        let (clean, seed) = {
-            let mut mounted = self.mounted();
-            (mounted.rng.coin(0.5), mounted.rng.bits())
-        };
-        let tear = unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn).then_some(seed);
+        let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
         let (torn, how) = (tear.is_some(), if tear.is_some() { "torn: " } else { "" });
 
         // After a failure the run must end, before the node starts with what is left.
@@ -141,15 +137,7 @@ impl LossyDisks {
                 .map(|lost| fact!("power-cut", "{how}{losses}", torn, losses = lost));
         };
 
-        let seen = fact!(
-            "power-cut",
-            "{how}{cut}",
-            torn,
-            losses = cut.losses,
-            model = cut.model,
-            files = &cut.files,
-            names = &cut.names
-        );
+        let seen = cut.evidence(torn);
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {
             self.mounted().may_have_missed_syncs = true;
@@ -165,7 +153,7 @@ impl LossyDisks {
     /// If the node has no lossy disk, or it cannot be changed.
     pub fn set_disk_faults(&self, node: NodeId, fault: DiskFault) -> Result<DiskCounters, String> {
         self.mounted().faulty.insert(node);
-        self.control.set_disk_faults(node, disk_faults(fault))
+        self.control.set_disk_faults(node, fault.into())
     }
 
     /// Repairs every disk that had a fault since it was last repaired. Returns the nodes with such disks, and whether each
@@ -191,19 +179,6 @@ impl LossyDisks {
 
     fn mounted(&self) -> MutexGuard<'_, Mounted> {
         self.mounted.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn disk_faults(fault: DiskFault) -> DiskFaults {
-    let healthy = DiskFaults::default();
-    match fault {
-        DiskFault::ReadErrors => DiskFaults { fail_reads: true, ..healthy },
-        DiskFault::WriteErrors => DiskFaults { fail_writes: true, ..healthy },
-        DiskFault::SyncErrors => DiskFaults { fail_syncs: true, ..healthy },
-        DiskFault::Full => DiskFaults { full: true, ..healthy },
-        DiskFault::SlowSyncs { delay_ms } => {
-            DiskFaults { sync_delay: Duration::from_millis(u64::from(delay_ms)), ..healthy }
-        }
     }
 }
 
@@ -347,13 +322,9 @@ async fn observe_effect(
     loop {
         let shared = Arc::clone(injector);
         let now = spawn_blocking(move || shared.lossy_disks.control.disk_counters(node)).await.ok()?.ok()?;
-        let errors = now.errors.saturating_sub(before.errors);
-        let slow = now.delayed_syncs.saturating_sub(before.delayed_syncs);
-        match (errors, slow) {
-            (0, 0) if watched.0 >= OBSERVATION_TIMEOUT => return None,
-            (0, 0) => watched.pause(Duration::from_millis(10)).await,
-            (0, count) => return Some(fact!("syncs-slow", "{count} syncs were slow so far", count)),
-            (count, _) => return Some(fact!("requests-failed", "{count} requests failed so far", count)),
+        match now.effect_since(&before) {
+            None if watched.0 < OBSERVATION_TIMEOUT => watched.pause(Duration::from_millis(10)).await,
+            effect => return effect,
         }
     }
 }

@@ -19,6 +19,7 @@ pub mod processes;
 pub(crate) mod resource_limits;
 mod silence;
 pub(crate) mod thread_delays;
+mod thread_pauses;
 
 pub use injector::Injector;
 
@@ -48,7 +49,7 @@ pub struct Mechanism {
 }
 
 /// The mechanism for each such kind.
-pub const MECHANISMS: &[Mechanism] = &[connections::RESETS];
+pub const MECHANISMS: &[Mechanism] = &[connections::RESETS, thread_pauses::PAUSES];
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.

@@ -3,6 +3,7 @@
 use super::{Activity, Processes};
 use crate::EPOCH_NS;
 use history::{NodeId, Rng, Time};
+use linux::virtual_time::internal::Disks;
 use linux::virtual_time::{Clocks, Output, Program, RESOLUTION, Sandbox, State, Supervisor};
 use sim::Clock;
 use std::time::Duration;
@@ -16,6 +17,8 @@ const LONGEST_START: Duration = Duration::from_millis(5);
 pub struct SimulatedProcesses {
     now: Time,
     machines: Vec<Machine>,
+    /// The disks of the nodes, if they can lose data.
+    disks: Option<Disks>,
     rng: Rng,
     inexact: Option<(Option<NodeId>, String)>,
     supervisor: Supervisor,
@@ -38,7 +41,7 @@ fn on_grid(time: Time) -> Time {
 }
 
 impl SimulatedProcesses {
-    pub fn new(nodes: u16, rng: Rng) -> Result<SimulatedProcesses, String> {
+    pub fn new(nodes: u16, disks: Option<Disks>, rng: Rng) -> Result<SimulatedProcesses, String> {
         let machine = |_| Machine {
             sandbox: None,
             starts: 0,
@@ -51,6 +54,7 @@ impl SimulatedProcesses {
         Ok(SimulatedProcesses {
             now: Time::ZERO,
             machines: (0..nodes).map(machine).collect(),
+            disks,
             rng,
             inexact: None,
             supervisor: Supervisor::new()?,
@@ -79,7 +83,11 @@ impl Processes for SimulatedProcesses {
         let mut rng = self.rng.split(&format!("{} {}", node.0, machine.starts));
         // Programs make ids from their process id.
         let pid = 300 * u32::from(node.0) + 7 * machine.starts % 200;
-        machine.sandbox = Some(self.supervisor.spawn(&Program { pid, ..program.clone() }, &rng)?);
+        let program = Program { pid, ..program.clone() };
+        machine.sandbox = Some(match &self.disks {
+            Some(disks) => disks.spawn(&mut self.supervisor, node.0, &program, &rng)?,
+            None => self.supervisor.spawn(&program, &rng)?,
+        });
         machine.earliest = on_grid(self.now + rng.span(Duration::ZERO, LONGEST_START));
         (machine.starts, machine.due, machine.is_paused) = (machine.starts + 1, machine.earliest, false);
         self.inexact = self.inexact.take().or_else(|| Some((None, self.supervisor.inexact()?)));
@@ -139,6 +147,7 @@ impl Processes for SimulatedProcesses {
                 return Ok(None);
             };
             self.now = self.now.max(machine.due);
+            self.disks.iter().for_each(|disks| disks.set_time(self.now.0));
             // No two real machines show the same nanosecond, and programs seed their random numbers with it.
             let wall_offset =
                 (EPOCH_NS as u64 - UPTIME.0 + 97 * u64::from(number)).saturating_add_signed(machine.jumped);

@@ -28,6 +28,7 @@ impl Sandbox {
         let written = |is_written: bool, result: u64| {
             if is_written { Action::Return(result as i64) } else { Action::fail(libc::EFAULT) }
         };
+        thread.counter_readings = 0;
         if call.is_new && self.waits_for_clock(thread, call) {
             return Action::Wait;
         }

@@ -1,6 +1,5 @@
 //! The seccomp filter of a sandbox. Calls that it does not name run at full speed.
 
-use super::launch::Interior;
 use super::machine::NAMING;
 use crate::virtual_time::requests;
 use libc::{c_long, sock_filter};
@@ -66,20 +65,32 @@ const ABSENT: &[c_long] = &[
     libc::SYS_sched_setaffinity,
 ];
 
-/// The further calls that stop on a machine of a world, apart from [`NAMING`].
-const OF_MACHINES: &[c_long] = &[
+/// The calls that change files or make them durable, apart from [`NAMING`]. They stop on a machine of a world, and with a disk.
+const OF_FILES: &[c_long] = &[
     libc::SYS_write,
     libc::SYS_writev,
     libc::SYS_pwrite64,
     libc::SYS_pwritev,
     libc::SYS_pwritev2,
+    libc::SYS_sendfile,
+    libc::SYS_splice,
+    libc::SYS_copy_file_range,
+    libc::SYS_creat,
+    libc::SYS_truncate,
+    libc::SYS_ftruncate,
+    libc::SYS_fallocate,
+    libc::SYS_msync,
+    libc::SYS_sync,
+    libc::SYS_syncfs,
+    libc::SYS_sync_file_range,
+];
+
+/// The further calls that stop on a machine.
+const OF_MACHINES: &[c_long] = &[
     libc::SYS_sendto,
     libc::SYS_sendmsg,
     libc::SYS_sendmmsg,
     libc::SYS_recvmmsg,
-    libc::SYS_sendfile,
-    libc::SYS_splice,
-    libc::SYS_copy_file_range,
     libc::SYS_socket,
     libc::SYS_bind,
     libc::SYS_listen,
@@ -96,14 +107,6 @@ const OF_MACHINES: &[c_long] = &[
     libc::SYS_statx,
     libc::SYS_getdents64,
     libc::SYS_utimensat,
-    libc::SYS_creat,
-    libc::SYS_truncate,
-    libc::SYS_ftruncate,
-    libc::SYS_fallocate,
-    libc::SYS_msync,
-    libc::SYS_sync,
-    libc::SYS_syncfs,
-    libc::SYS_sync_file_range,
     libc::SYS_signalfd,
     libc::SYS_signalfd4,
     requests::SYSTEM_CALL,
@@ -112,8 +115,8 @@ const OF_MACHINES: &[c_long] = &[
 /// Those that stop only where disks can fail and lose data.
 const OF_DISKS: &[c_long] = &[libc::SYS_close, libc::SYS_pread64, libc::SYS_preadv, libc::SYS_preadv2];
 
-/// The calls that seem not to exist on a machine, because they would change files unnoticed.
-const ABSENT_ON_MACHINES: &[c_long] = &[libc::SYS_io_setup, libc::SYS_openat2];
+/// The calls that seem not to exist where files are followed, because they would change them unnoticed.
+const UNFOLLOWED: &[c_long] = &[libc::SYS_io_setup, libc::SYS_openat2];
 
 /// The offsets in `seccomp_data` of the number of a call, and of its second to fourth argument.
 const NUMBER: u32 = 0;
@@ -121,8 +124,8 @@ const SECOND_ARGUMENT: u32 = 24;
 const THIRD_ARGUMENT: u32 = 32;
 const FOURTH_ARGUMENT: u32 = 40;
 
-/// Returns the filter of a sandbox, with `interior` that of a machine.
-pub fn instructions(interior: Option<&Interior<'_>>) -> Vec<sock_filter> {
+/// Returns the filter of a sandbox, which may be a machine of a world, and may have disks that can lose data.
+pub fn instructions(is_machine: bool, has_disks: bool) -> Vec<sock_filter> {
     let statement = |code: u32, k| sock_filter { code: code as u16, jt: 0, jf: 0, k };
     let load = |offset| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset);
     let result = |action| statement(libc::BPF_RET | libc::BPF_K, action);
@@ -145,16 +148,18 @@ pub fn instructions(interior: Option<&Interior<'_>>) -> Vec<sock_filter> {
     }
     program.extend(each(STOPPED, stop));
 
-    if interior.is_some() {
+    if is_machine {
+        program.extend(each(OF_MACHINES, stop));
+    }
+    if is_machine || has_disks {
         program.extend(
-            [each(OF_MACHINES, stop), each(&NAMING, stop), each(ABSENT_ON_MACHINES, fail(libc::ENOSYS))]
-                .concat(),
+            [each(OF_FILES, stop), each(&NAMING, stop), each(UNFOLLOWED, fail(libc::ENOSYS))].concat(),
         );
         // ext4 cannot let two files share their blocks.
         let refuses_clone = [unless(libc::FICLONE as c_long, 1), fail(libc::EOPNOTSUPP), allow];
         program.extend([unless(libc::SYS_ioctl, 4), load(SECOND_ARGUMENT)].into_iter().chain(refuses_clone));
     }
-    if interior.is_some_and(|interior| interior.has_disks) {
+    if has_disks {
         program.extend(each(OF_DISKS, stop));
         program.extend([unless(libc::SYS_mmap, 6), load(THIRD_ARGUMENT), unless_flag(libc::PROT_WRITE, 3)]);
         program.extend([load(FOURTH_ARGUMENT), unless_flag(libc::MAP_SHARED, 1), stop, allow]);

@@ -32,8 +32,6 @@ pub struct Interior<'i> {
     pub layout: &'i Layout,
     pub name: &'i str,
     pub address: Ipv4Addr,
-    /// Whether it may use disks that can lose data.
-    pub has_disks: bool,
     /// Whether its errors go to its standard output.
     pub joins_output: bool,
 }
@@ -77,6 +75,7 @@ impl Recipe {
     fn new(
         program: &Program,
         interior: Option<&Interior<'_>>,
+        has_disks: bool,
         is_isolated: bool,
         descriptors: [RawFd; 4],
         gate: RawFd,
@@ -100,7 +99,7 @@ impl Recipe {
             last_pid: program.pid.saturating_sub(1).max(1).to_string(),
             host_name: interior.map_or("tribunal", |interior| interior.name).to_owned(),
             address: interior.map(|interior| interior.address),
-            filter: filter::instructions(interior),
+            filter: filter::instructions(interior.is_some(), has_disks),
             descriptors,
             gate,
         })
@@ -245,10 +244,11 @@ pub fn failure(report: &mut PipeReader) -> Option<String> {
     ))
 }
 
-/// Starts a program with these standard streams. It stands before its first instruction of preparation.
+/// Starts a program with these standard streams. `has_disks` is whether it may use disks that can lose data. It stands before its first instruction of preparation.
 pub fn start(
     program: &Program,
     interior: Option<&Interior<'_>>,
+    has_disks: bool,
     streams: [RawFd; 3],
     is_isolated: bool,
 ) -> Result<Started, Refusal> {
@@ -256,7 +256,8 @@ pub fn start(
     let refused = if is_isolated { Refusal::Namespaces } else { Refusal::Other };
     let ((gate, mut opener), (mut report, reporter)) = (pipe().map_err(other)?, pipe().map_err(other)?);
     let descriptors = [streams[0], streams[1], streams[2], reporter.as_raw_fd()];
-    let recipe = Recipe::new(program, interior, is_isolated, descriptors, gate.as_raw_fd()).map_err(other)?;
+    let recipe = Recipe::new(program, interior, has_disks, is_isolated, descriptors, gate.as_raw_fd())
+        .map_err(other)?;
     // SAFETY: these calls cannot fail, and involve no memory.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
     let has_users = is_isolated && (user != 0 || interior.is_some());

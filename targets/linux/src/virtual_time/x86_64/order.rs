@@ -6,20 +6,25 @@ use history::Rng;
 
 /// The calls by which a thread can affect others. Only they count as chances for a change, so that the order does not depend
 /// on how many files a program opens while it starts.
-const VISIBLE: [i64; 12] = [
-    libc::SYS_futex,
-    libc::SYS_write,
-    libc::SYS_writev,
-    libc::SYS_pwrite64,
-    libc::SYS_sendto,
-    libc::SYS_sendmsg,
-    libc::SYS_recvfrom,
-    libc::SYS_fsync,
-    libc::SYS_fdatasync,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_kill,
+const VISIBLE: [(i64, &str); 12] = [
+    (libc::SYS_futex, "futex"),
+    (libc::SYS_write, "write"),
+    (libc::SYS_writev, "writev"),
+    (libc::SYS_pwrite64, "pwrite64"),
+    (libc::SYS_sendto, "sendto"),
+    (libc::SYS_sendmsg, "sendmsg"),
+    (libc::SYS_recvfrom, "recvfrom"),
+    (libc::SYS_fsync, "fsync"),
+    (libc::SYS_fdatasync, "fdatasync"),
+    (libc::SYS_rename, "rename"),
+    (libc::SYS_renameat, "renameat"),
+    (libc::SYS_kill, "kill"),
 ];
+
+/// Returns the name of a call by which a thread can affect others; `None` for other calls.
+pub fn visible_call(number: i64) -> Option<&'static str> {
+    VISIBLE.iter().find(|(visible, _)| *visible == number).map(|(_, name)| *name)
+}
 
 /// At one of so many such calls, the thread gets another priority.
 const CALLS_PER_CHANGE: u64 = 100;
@@ -44,6 +49,8 @@ impl Delays {
 pub struct Order {
     pub rng: Rng,
     pub delays: Option<Delays>,
+    /// After how many more calls the thread that makes the next one is paused, if one is to be.
+    pub pause_in: Option<u64>,
 }
 
 /// What happens to a thread before a call.
@@ -52,6 +59,8 @@ pub enum Interruption {
     Yield,
     /// It waits for so many nanoseconds.
     Delay(u64),
+    /// It waits until a fault is repaired.
+    Pause,
 }
 
 impl Order {
@@ -80,7 +89,12 @@ impl Order {
         number: i64,
         others: &[Thread],
     ) -> Option<Interruption> {
-        let delays = self.delays.filter(|_| VISIBLE.contains(&number))?;
+        let delays = self.delays.filter(|_| visible_call(number).is_some())?;
+        if self.pause_in.take_if(|calls| *calls == 0).is_some() {
+            return Some(Interruption::Pause);
+        }
+        self.pause_in = self.pause_in.map(|calls| calls - 1);
+
         if self.rng.below(delays.calls_per_delay) == 0 {
             return Some(Interruption::Delay(RESOLUTION << self.rng.between(0, delays.doublings)));
         }

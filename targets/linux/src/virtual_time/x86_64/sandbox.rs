@@ -3,6 +3,7 @@
 use super::launch::{self, Started};
 use super::machine::Machine;
 use super::order::{Interruption, Order};
+use super::shared_page::SharedPage;
 use super::streams::{self, Streams};
 use super::supervisor::Tracer;
 use super::thread::{Action, Call, NEVER, Process, Thread};
@@ -85,7 +86,7 @@ impl Sandbox {
             machine: None,
             booted: 0,
             obstacle: None,
-            order: Order { rng: rng.split("threads"), delays: None },
+            order: Order { rng: rng.split("threads"), delays: None, pause_in: None },
             seeds: rng.split("bytes"),
             streams,
             stops: 0,
@@ -96,7 +97,7 @@ impl Sandbox {
             failure,
             tracer,
         };
-        sandbox.add_process(program, None);
+        sandbox.add_process(program, None, None);
         sandbox.obstacle.take().map_or(Ok(sandbox), Err)
     }
 
@@ -316,6 +317,7 @@ impl Sandbox {
                 match is_tested.then(|| self.order.interruption(thread, number, &self.threads)).flatten() {
                     Some(Interruption::Yield) => thread.is_ready = true,
                     Some(Interruption::Delay(time)) => thread.deadline = self.after(time),
+                    Some(Interruption::Pause) => thread.is_paused = true,
                     None => return Turn::Continues,
                 }
                 return Turn::Waits;
@@ -334,7 +336,8 @@ impl Sandbox {
                     (Tracee(tracee.event_message()), event == libc::PTRACE_EVENT_VFORK);
                 child.wait();
                 if field(&child.file("status"), "Tgid:").parse() == Ok(child.0) {
-                    self.add_process(child, is_suspended.then_some(tracee));
+                    let clocks = self.process(thread.leader).clocks.clone();
+                    self.add_process(child, clocks, is_suspended.then_some(tracee));
                 } else {
                     self.threads.push(Thread::new(child, thread.leader, self.order.new_priority()));
                 }
@@ -344,21 +347,23 @@ impl Sandbox {
             }
             Stop::Event(libc::PTRACE_EVENT_EXEC) => {
                 let process = self.process(thread.leader);
-                process.clocks = None;
-                let (installed, parent) = (vdso::install(tracee, &mut process.rng), process.suspends.take());
-                self.obstacle = installed.err();
+                let parent = process.suspends.take();
+                match vdso::install(tracee, &process.handle, &mut process.rng) {
+                    Ok(page) => process.clocks = Some(Rc::new(page)),
+                    Err(why) => self.obstacle = Some(why),
+                }
                 self.release(parent);
             }
             Stop::Event(libc::PTRACE_EVENT_EXIT) => return self.end_thread(thread, tracee.event_message()),
             Stop::Gone(status) => return self.end_process(thread.leader, Some(tracee), status),
-            Stop::Signal(libc::SIGSEGV) if vdso::emulate_counter(tracee, self.shown + 1) => self.shown += 1,
+            Stop::Signal(libc::SIGSEGV) if self.read_counter(thread) => {}
             Stop::Signal(signal) if signals::can_be_delivered(signal) => thread.signal = signal,
             Stop::Signal(_) | Stop::Event(_) | Stop::Call => {}
         }
         Turn::Continues
     }
 
-    fn add_process(&mut self, leader: Tracee, suspends: Option<Tracee>) {
+    fn add_process(&mut self, leader: Tracee, clocks: Option<Rc<SharedPage>>, suspends: Option<Tracee>) {
         self.threads.push(Thread::new(leader, leader, self.order.new_priority()));
         match leader.open() {
             Ok(handle) => self.processes.push(Process {
@@ -366,7 +371,7 @@ impl Sandbox {
                 id: field(&leader.file("status"), "NSpid:").parse().unwrap_or(0),
                 handle: Rc::new(handle),
                 rng: Rng::new(self.seeds.bits()),
-                clocks: None,
+                clocks,
                 suspends,
             }),
             Err(error) => self.obstacle = Some(format!("pidfd_open: {error}")),

@@ -126,7 +126,7 @@ impl Supervisor {
     /// # Errors
     /// If no process can be started or traced.
     pub fn spawn(&mut self, program: &Program, rng: &Rng) -> Result<Sandbox, String> {
-        self.spawn_inside(program, None, rng)
+        self.spawn_inside(program, None, false, rng)
     }
 
     /// Starts a program, with `interior` on a machine of a world.
@@ -134,6 +134,7 @@ impl Supervisor {
         &mut self,
         program: &Program,
         interior: Option<&Interior<'_>>,
+        has_disks: bool,
         rng: &Rng,
     ) -> Result<Sandbox, String> {
         if self.tracer.killed.borrow().len() > 16 {
@@ -146,7 +147,7 @@ impl Supervisor {
         }
 
         loop {
-            match launch::start(program, interior, ends_of_child, self.not_isolated.is_none()) {
+            match launch::start(program, interior, has_disks, ends_of_child, self.not_isolated.is_none()) {
                 Ok(started) => return Sandbox::new(started, streams, rng, Rc::clone(&self.tracer)),
                 Err(Refusal::Namespaces(why)) if interior.is_some() => {
                     return Err(format!("namespaces are forbidden here ({why}); {}", crate::net::advice()));

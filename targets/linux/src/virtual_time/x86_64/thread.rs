@@ -1,6 +1,7 @@
 //! The threads and processes of a sandbox, and what they wait for.
 
 use super::network::SocketId;
+use super::shared_page::SharedPage;
 use super::tracee::{Registers, Tracee};
 use history::Rng;
 use std::os::fd::OwnedFd;
@@ -17,8 +18,8 @@ pub struct Process {
     pub handle: Rc<OwnedFd>,
     /// Its random bytes.
     pub rng: Rng,
-    /// The clocks that were last written into its memory.
-    pub clocks: Option<[u64; 3]>,
+    /// The page with its clocks, which it shares with the processes that it forks.
+    pub clocks: Option<Rc<SharedPage>>,
     /// The thread that has called `vfork`, and waits until this process executes a program or ends.
     pub suspends: Option<Tracee>,
 }
@@ -30,6 +31,8 @@ pub struct Thread {
     pub leader: Tracee,
     pub is_ready: bool,
     pub priority: u64,
+    /// Whether a fault holds it before its call.
+    pub is_paused: bool,
     /// Whether it runs before all others, once.
     pub is_urgent: bool,
     /// When it becomes ready, on the monotonic clock.
@@ -50,6 +53,8 @@ pub struct Thread {
     pub idle_calls: u32,
     /// How often it has waited for the clock since its last call of another kind, and the last output of the program.
     pub clock_waits: u32,
+    /// How often it has read the counter of the processor since its last call.
+    pub counter_readings: u32,
 }
 
 /// A system call that is not complete. It is attempted again whenever its thread becomes ready.
@@ -118,6 +123,7 @@ impl Thread {
             leader,
             is_ready: true,
             priority,
+            is_paused: false,
             is_urgent: false,
             deadline: NEVER,
             call: None,
@@ -128,6 +134,7 @@ impl Thread {
             sleeps: 0,
             idle_calls: 0,
             clock_waits: 0,
+            counter_readings: 0,
         }
     }
 

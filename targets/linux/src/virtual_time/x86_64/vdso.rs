@@ -2,9 +2,12 @@
 #![expect(unsafe_code, reason = "machine code")]
 
 use super::Sandbox;
+use super::shared_page::SharedPage;
 use super::thread::Thread;
 use super::tracee::{Registers, Tracee};
 use history::Rng;
+use std::os::fd::OwnedFd;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// The address of the vDSO, which no runtime uses.
 const IMAGE: u64 = 0x7000_0000;
@@ -18,6 +21,9 @@ const STEP: u64 = 1_511;
 /// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and time passes. A message takes
 /// longer, so it does not seem to arrive before it was sent.
 const LEAD: u64 = 64 * STEP;
+/// After so many readings of the processor's counter without a system call, each takes up to so many nanoseconds on a machine.
+const EVEN_READINGS: u32 = 32;
+const JITTER: u64 = 256;
 /// The selector of the code segment of 64-bit programs.
 const CODE_64: u64 = 0x33;
 
@@ -163,7 +169,8 @@ fn image() -> &'static [u8] {
 }
 
 /// Gives a process that has just executed a program this vDSO, and replaces the random bytes that it got from the kernel.
-pub fn install(tracee: Tracee, rng: &mut Rng) -> Result<(), String> {
+/// Returns the page with its clocks.
+pub fn install(tracee: Tracee, process: &OwnedFd, rng: &mut Rng) -> Result<SharedPage, String> {
     let registers = tracee.finish_call();
     if registers.cs != CODE_64 {
         return Err("it is a 32-bit program".to_owned());
@@ -183,7 +190,7 @@ pub fn install(tracee: Tracee, rng: &mut Rng) -> Result<(), String> {
     let mmap = Registers {
         rax: libc::SYS_mmap as u64,
         rdi: IMAGE,
-        rsi: 0x2000,
+        rsi: CLOCKS - IMAGE,
         rdx: (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64,
         r10: (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED_NOREPLACE) as u64,
         r8: u64::MAX,
@@ -191,13 +198,19 @@ pub fn install(tracee: Tracee, rng: &mut Rng) -> Result<(), String> {
         ..registers
     };
     let is_mapped = tracee.inject(&registers, &mmap) == IMAGE as i64 && tracee.write(IMAGE, image());
-    is_mapped.then_some(()).ok_or_else(|| {
-        "its memory cannot be changed; is it readable, and may it have executable data?".to_owned()
-    })
+    if !is_mapped {
+        return Err(
+            "its memory cannot be changed; is it readable, and may it have executable data?".to_owned()
+        );
+    }
+
+    // The last byte of the image's page is an empty name.
+    SharedPage::map(tracee, process, CLOCKS, CLOCKS - 1)
+        .map_err(|error| format!("cannot share its clocks: {error}"))
 }
 
 /// Executes `rdtsc` or `rdtscp` for a thread that has stopped at one, with a counter of 2 GHz. Returns whether it has.
-pub fn emulate_counter(tracee: Tracee, now: u64) -> bool {
+fn emulate_counter(tracee: Tracee, now: u64) -> bool {
     let (registers, mut code) = (tracee.registers(), [0; 3]);
     let (length, rcx) = match tracee.read(registers.rip, &mut code).then_some(code) {
         Some([0x0f, 0x31, _]) => (2, registers.rcx),
@@ -216,21 +229,32 @@ pub fn emulate_counter(tracee: Tracee, now: u64) -> bool {
 }
 
 impl Sandbox {
-    /// Writes the clocks into the process of a thread, if they have changed.
+    /// Executes the instruction that reads the processor's counter, if a thread has stopped at one. Returns whether it has.
+    pub(super) fn read_counter(&mut self, thread: &mut Thread) -> bool {
+        // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there is none.
+        let has_jitter = self.booted > 0 && thread.counter_readings >= EVEN_READINGS;
+        let now = self.shown + 1 + if has_jitter { Rng::new(self.shown).below(JITTER) } else { 0 };
+
+        let is_reading = emulate_counter(thread.tracee, now);
+        if is_reading {
+            (self.shown, thread.counter_readings) = (now, thread.counter_readings.saturating_add(1));
+        }
+        is_reading
+    }
+
+    /// Writes the clocks into the process of a thread.
     pub(super) fn show_clocks(&mut self, thread: &Thread) {
         let clocks = [self.shown, self.clocks.monotonic + LEAD, self.clocks.wall_offset];
-        if self.process(thread.leader).clocks.replace(clocks) != Some(clocks) {
-            thread.tracee.write_words(CLOCKS, clocks);
-        }
+        let words = self.process(thread.leader).clocks.iter().flat_map(|page| page.words());
+        words.zip(clocks).for_each(|(word, clock)| word.store(clock, Relaxed));
     }
 
     /// Takes over the time that a thread has read last, so that no other thread or process reads an earlier one.
     pub(super) fn collect_clock(&mut self, thread: &Thread) {
         // A program that writes into the page must not move the clock far.
         let latest = self.shown.max(self.clocks.monotonic + LEAD) + STEP;
-        let Some(written) = &mut self.process(thread.leader).clocks else { return };
-        let Some([read]) = thread.tracee.words(CLOCKS) else { return };
-        written[0] = read;
+        let Some(page) = &self.process(thread.leader).clocks else { return };
+        let read = page.words()[0].load(Relaxed);
         self.shown = self.shown.max(read.min(latest));
     }
 

@@ -3,14 +3,12 @@
 //! The first machine is the controller. Its program starts those of the others, and injects their faults, by [`Request`]s.
 
 use super::launch::Interior;
-use super::machine::{CrashPoints, Files, Machine, Shared};
-use super::network::Network;
+use super::machine::{Machine, Shared};
 use super::order::Delays;
 use super::thread::NEVER;
 use super::tracee::Tracee;
 use super::{Sandbox, Supervisor};
 use crate::clock::{ClockChange, ClockOffset, ClockShifts};
-use crate::disk::internal::Mirror;
 use crate::virtual_time::layout::{Layout, RUN};
 use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_of};
 use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
@@ -20,7 +18,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::Write;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -33,8 +31,6 @@ const UPTIME: u64 = 1_000_000_000_000;
 const LONGEST_START: u64 = 5_000_000;
 /// How long a machine stands still at a crash point. The controller injects its fault in this time.
 const HOLD: u64 = 20_000_000;
-/// So many recorded packets fit into the room for an answer.
-const PACKETS_PER_ANSWER: usize = 5_000;
 /// How many machines run in one call of [`World::advance`], at most.
 const STEPS: usize = 256;
 
@@ -88,16 +84,9 @@ impl World {
     /// # Errors
     /// If this machine does not allow it: why.
     pub fn start(layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
-        let network = Network::new(layout.control_port, rng.split("network"))
-            .map_err(|error| format!("epoll: {error}"))?;
-        let shared = Shared {
-            network,
-            files: Files::new(rng.split("disks")),
-            crash_points: CrashPoints::new(rng.split("crash points")),
-        };
         let mut world = World {
             hosts: BTreeMap::new(),
-            shared: Rc::new(RefCell::new(shared)),
+            shared: Shared::new(layout.control_port, &rng)?,
             layout,
             now: 0,
             rng,
@@ -239,10 +228,9 @@ impl World {
             layout: &self.layout,
             name: &name,
             address: address_of(host),
-            has_disks,
             joins_output: host != CONTROLLER,
         };
-        let mut sandbox = self.supervisor.spawn_inside(&program, Some(&interior), &rng)?;
+        let mut sandbox = self.supervisor.spawn_inside(&program, Some(&interior), has_disks, &rng)?;
         sandbox.machine = Some(Machine::new(host, Rc::clone(&self.shared)));
         sandbox.booted = self.layout.epoch;
         self.shared.borrow_mut().network.set_power(host, true);
@@ -297,14 +285,21 @@ impl World {
             }
             Request::ChangeClock(host, change) => self.change_clock(host, change)?,
             Request::Mount(host, directory) => {
-                let disk = Mirror::new(&self.outside(&directory)?).map_err(|error| error.to_string())?;
-                self.shared.borrow_mut().files.disks.insert(host, disk);
+                self.shared.borrow_mut().mount(host, &self.outside(&directory)?)?;
                 Answer::Done
             }
             Request::DelayThreads(time) => {
                 self.harsh_until = self.now.saturating_add(time.as_nanos() as u64);
                 Answer::Done
             }
+            Request::PauseThread(host) => {
+                self.wake(host).sandbox.iter_mut().for_each(Sandbox::pause_thread);
+                Answer::Done
+            }
+            Request::PausedThread(host) => Answer::Thread(
+                self.hosts.get(&host).and_then(|state| state.sandbox.as_ref()?.paused_thread()),
+            ),
+            Request::ResumeThreads => Answer::Count(self.resume_threads()),
             Request::Reseed(seed) => {
                 self.reseed(Rng::new(seed));
                 Answer::Done
@@ -319,6 +314,15 @@ impl World {
             libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
             _ => self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal(signal)),
         }
+    }
+
+    /// Lets all paused threads go on, and returns their number.
+    fn resume_threads(&mut self) -> usize {
+        let hosts = Vec::from_iter(self.hosts.keys().copied());
+        hosts
+            .into_iter()
+            .filter(|host| self.wake(*host).sandbox.as_mut().is_some_and(Sandbox::resume_thread))
+            .count()
     }
 
     /// Returns the path that a file of the run has outside.
@@ -350,58 +354,5 @@ impl World {
         shared.network.reseed(rng.split("network"));
         shared.crash_points.rng = rng.split("crash points");
         (shared.files.rng, self.rng) = (rng.split("disks"), rng);
-    }
-}
-
-impl Shared {
-    /// Executes a request that concerns only the network, a disk or the crash points.
-    fn execute(&mut self, request: Request) -> Result<Answer, String> {
-        let network = &mut self.network;
-        Ok(match request {
-            Request::SetFaults(links) => {
-                links.into_iter().for_each(|(ends, faults)| network.set_faults(ends, faults));
-                Answer::Done
-            }
-            Request::Traffic(links) => {
-                Answer::Traffic(links.into_iter().map(|ends| network.counts(ends)).collect())
-            }
-            Request::LastData => {
-                Answer::Ago(network.last_data.map(|then| Duration::from_nanos(network.now - then)))
-            }
-            Request::TakePackets => {
-                let count = network.traced.len().min(PACKETS_PER_ANSWER);
-                Answer::Packets(network.now, network.traced.drain(..count).collect())
-            }
-            Request::ResetConnections { host, with_controller } => {
-                Answer::Count(network.reset_connections(host, with_controller))
-            }
-
-            Request::SetDiskModel(host, model) => {
-                self.with_disk(host, |disk| disk.set_model(model).map(|()| Answer::Done))?
-            }
-            Request::CutPower(host, tear) => Answer::Cut(self.with_disk(host, |disk| disk.cut_power(tear))?),
-            Request::Disk(host, faults) => self.with_disk(host, |disk| {
-                disk.faults = faults.unwrap_or(disk.faults);
-                Ok(Answer::Disk(disk.all_counters()))
-            })?,
-
-            Request::Await(points) => {
-                self.crash_points.set(points);
-                Answer::Done
-            }
-            Request::TakeReached => Answer::Reached(std::mem::take(&mut self.crash_points.reached)),
-            other => return Err(format!("this request has no handler; please report this bug: {other:?}")),
-        })
-    }
-
-    fn with_disk<T>(
-        &mut self,
-        host: Host,
-        act: impl FnOnce(&mut Mirror) -> io::Result<T>,
-    ) -> Result<T, String> {
-        let disk = self.files.disks.get_mut(&host).ok_or("the node has an ordinary disk, not a lossy one")?;
-        disk.set_time(Duration::from_nanos(self.network.now))
-            .and_then(|()| act(disk))
-            .map_err(|error| error.to_string())
     }
 }

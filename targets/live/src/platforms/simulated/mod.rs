@@ -11,9 +11,9 @@ use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, Simulation};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig, SentMessage};
 use control::SimulatedControl;
-use history::internal::CrashPoint;
+use history::internal::{CrashPoint, ServiceTraffic};
 use history::{FaultKind, NodeId, Rng, Time};
-use linux::virtual_time::internal::{Answer, Reached, Request, TracedPacket, address_of};
+use linux::virtual_time::internal::{Answer, PausedThread, Reached, Request, TracedPacket, address_of};
 use network::SimulatedNetwork;
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -154,6 +154,22 @@ impl Simulation for Machines {
 
     fn delay_threads(&self, time: Duration) -> Result<(), String> {
         Request::DelayThreads(time).send().map(drop)
+    }
+
+    fn pause_thread(&self, node: NodeId) {
+        let _done = Request::PauseThread(node.0).send();
+    }
+
+    fn paused_thread(&self, node: NodeId) -> Option<PausedThread> {
+        if let Ok(Answer::Thread(thread)) = Request::PausedThread(node.0).send() { thread } else { None }
+    }
+
+    fn resume_threads(&self) -> usize {
+        if let Ok(Answer::Count(count)) = Request::ResumeThreads.send() { count } else { 0 }
+    }
+
+    fn traffic(&self) -> Vec<ServiceTraffic> {
+        if let Ok(Answer::Services(traffic)) = Request::Services.send() { traffic } else { Vec::new() }
     }
 
     fn take_packets(&self, now: &dyn Fn() -> Time) -> Vec<SentMessage> {

@@ -1,7 +1,8 @@
 //! Stops a node just before a call for which a fault waits.
 #![expect(unsafe_code, reason = "fnmatch(3)")]
 
-use super::{Files, MachineCall};
+use super::MachineCall;
+use super::files::Files;
 use crate::disk::internal::FileId;
 use crate::virtual_time::requests::{CONTROLLER, Reached};
 use history::Rng;

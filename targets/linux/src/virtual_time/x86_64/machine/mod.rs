@@ -7,6 +7,7 @@ mod files;
 mod named_pipes;
 mod options;
 mod paths;
+mod shared;
 mod signal_files;
 mod sockets;
 mod status;
@@ -14,11 +15,9 @@ mod syncs;
 mod transfers;
 
 pub use changes::NAMING;
-pub use crash_points::CrashPoints;
-pub use files::Files;
+pub use shared::Shared;
 
 use super::Sandbox;
-use super::network::Network;
 use super::thread::{Action, Call, Thread, Watched};
 use super::tracee::{Tracee, borrow};
 use crate::virtual_time::requests::{self, CONTROLLER, Host};
@@ -30,14 +29,6 @@ use std::rc::Rc;
 
 /// The longest request of the controller.
 const LONGEST_REQUEST: u64 = 16 << 20;
-
-/// What the machines of a world share.
-#[derive(Debug)]
-pub struct Shared {
-    pub network: Network,
-    pub files: Files,
-    pub crash_points: CrashPoints,
-}
 
 /// What makes a sandbox a machine.
 #[derive(Debug)]

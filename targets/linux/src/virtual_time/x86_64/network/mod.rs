@@ -18,6 +18,7 @@ use super::thread::NEVER;
 use crate::net::FrameCounts;
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use history::Rng;
+use history::internal::ServiceTraffic;
 use links::Links;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -35,6 +36,8 @@ pub struct Network {
     pub woken: BTreeSet<Host>,
     /// The packets between nodes, until the controller takes them.
     pub traced: VecDeque<TracedPacket>,
+    /// The traffic by caller, server and port.
+    pub services: BTreeMap<(Host, Host, u16), ServiceTraffic>,
     /// When data of a node last reached the clients.
     pub last_data: Option<u64>,
     sockets: BTreeMap<SocketId, Socket>,
@@ -93,6 +96,7 @@ impl Network {
             last_data: None,
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
+            services: BTreeMap::new(),
             sockets: BTreeMap::new(),
             last_id: 0,
             by_inode: BTreeMap::new(),
@@ -265,6 +269,7 @@ impl Network {
             return self.plan(links::unaffected_arrival(host == receiver, self.now), Event::Arrival(packet));
         }
 
+        self.count(&packet, size as u64);
         let traced = packet.traced(self);
         let copies = self.links.carry(packet.hosts, packet, size as u64, self.now);
         self.traced

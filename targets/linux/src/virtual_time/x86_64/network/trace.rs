@@ -1,11 +1,39 @@
-//! Observes packets: those between nodes for the report, and the answers of nodes for the checks of a suite.
+//! Observes packets: those between machines for the report, and the answers of nodes for the checks of a suite.
 
 use super::tcp::Segment;
 use super::{Body, Network, Packet};
 use crate::virtual_time::requests::{CONTROLLER, TracedPacket};
+use history::NodeId;
+use history::internal::ServiceTraffic;
 
 /// The largest number of packets that are kept. Later ones are not recorded.
 const MAX_PACKETS: usize = 200_000;
+/// The largest number of services of which the traffic is counted. Programs may listen at ever new ports.
+const MAX_SERVICES: usize = 2_000;
+
+impl Network {
+    /// Adds a packet with this many bytes of data, which is sent now, to the traffic of its service.
+    pub(super) fn count(&mut self, packet: &Packet, bytes: u64) {
+        let Some((kind, port)) = packet.kind() else { return };
+        let is_reply = matches!(packet.body, Body::Segment { is_for_caller: true, .. });
+        let (caller, server) = if is_reply { (packet.hosts.1, packet.hosts.0) } else { packet.hosts };
+        if self.services.len() >= MAX_SERVICES && !self.services.contains_key(&(caller, server, port)) {
+            return;
+        }
+
+        let node = |host| (host != CONTROLLER).then_some(NodeId(host));
+        let new = || ServiceTraffic {
+            caller: node(caller),
+            server: node(server),
+            port,
+            ..ServiceTraffic::default()
+        };
+        let traffic = self.services.entry((caller, server, port)).or_insert_with(new);
+        traffic.connects += u64::from(kind == "connect");
+        traffic.resets += u64::from(kind == "reset");
+        *if is_reply { &mut traffic.bytes_back } else { &mut traffic.bytes } += bytes;
+    }
+}
 
 impl Packet {
     /// Returns what it does and the port of its service, unless it is only an acknowledgement.

@@ -1,0 +1,61 @@
+//! Pauses one thread of a node. The fault counts as installed when a thread stands still.
+
+use super::{Injector, Mechanism, PendingResult, Watched, at_once, conclusion, notes};
+use crate::platform::Platform;
+use history::fact;
+use history::internal::{FaultResult, OpenFault};
+use linux::virtual_time::internal::PausedThread;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub const PAUSES: Mechanism = Mechanism { kind: "thread", check, inject, repair };
+
+/// How long it may take until a thread makes the call before which it is paused.
+const OBSERVATION_TIMEOUT: Duration = Duration::from_secs(2);
+
+fn check(platform: &dyn Platform) -> Result<(), String> {
+    let advice = "it needs --on sim and a system with a definition; on other targets, use --delay-threads";
+    if platform.is_simulated() { Ok(()) } else { Err(advice.to_owned()) }
+}
+
+fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
+    let simulation = injector.cluster.hosts.simulation();
+    fault.nodes.iter().for_each(|node| simulation.iter().for_each(|it| it.pause_thread(*node)));
+
+    let injector = Arc::clone(injector);
+    Box::pin(async move {
+        let (mut seen, mut idle, mut watched) = (Vec::new(), Vec::new(), Watched::default());
+        for node in fault.nodes {
+            let paused = || injector.cluster.hosts.simulation()?.paused_thread(node);
+            while paused().is_none() && watched.0 < OBSERVATION_TIMEOUT {
+                watched.pause(Duration::from_millis(10)).await;
+            }
+            match paused() {
+                Some(PausedThread { id, name, call }) => seen.push(fact!(
+                    "thread-paused",
+                    "{node}: thread {id} ({name}) is paused before {call}",
+                    node,
+                    id,
+                    name,
+                    call
+                )),
+                None => idle.push(format!(
+                    "{node} made too few system calls within {} s",
+                    OBSERVATION_TIMEOUT.as_secs()
+                )),
+            }
+        }
+
+        // One paused thread shows that the fault works.
+        if seen.is_empty() {
+            conclusion(seen, idle)
+        } else {
+            conclusion([seen, notes(idle)].concat(), Vec::new())
+        }
+    })
+}
+
+fn repair(injector: &Arc<Injector>) -> PendingResult {
+    let count = injector.cluster.hosts.simulation().map_or(0, |simulation| simulation.resume_threads());
+    at_once(FaultResult::Installed(fact!("resumed", "no thread is paused any more; {count} went on", count)))
+}
