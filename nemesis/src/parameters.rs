@@ -39,6 +39,8 @@ pub enum Unit {
     Message,
     /// The path of a file.
     File,
+    /// Any other text.
+    Text,
     /// Directed links, written as `SENDERS/RECEIVERS`.
     Links,
 }
@@ -62,8 +64,8 @@ pub enum Setting {
     Numbers(NumberRange),
     /// A kind of messages.
     Message(MessageKind),
-    /// The path of a file.
-    File(String),
+    /// The path of a file, or another text.
+    Text(String),
     /// Directed links.
     Links(Links),
 }
@@ -88,6 +90,11 @@ impl Parameter {
     #[must_use]
     pub const fn of(self, variants: &'static [&'static str]) -> Parameter {
         Parameter { variants, ..self }
+    }
+
+    /// Returns the variant that has it, unless there are several.
+    pub(crate) fn only_variant(&self) -> Option<&'static str> {
+        if let [variant] = self.variants { Some(variant) } else { None }
     }
 }
 
@@ -114,7 +121,7 @@ impl Setting {
         match self {
             Setting::Numbers(range) => json!(range.low),
             Setting::Message(kind) => json!(kind),
-            Setting::File(file) => json!(file),
+            Setting::Text(text) => json!(text),
             Setting::Links(links) => {
                 links.iter().map(|(from, to)| json!(Link::between(*from, *to))).collect()
             }
@@ -125,7 +132,7 @@ impl Setting {
     pub(crate) fn of_recorded(unit: Unit, value: &Json) -> Option<Setting> {
         Some(match unit {
             Unit::Message => Setting::Message(value.as_str()?.parse().ok()?),
-            Unit::File => Setting::File(value.as_str()?.to_owned()),
+            Unit::File | Unit::Text => Setting::Text(value.as_str()?.to_owned()),
             Unit::Links => {
                 let links: Vec<Link> = serde_json::from_value(value.clone()).ok()?;
                 Setting::Links(links.iter().map(|link| link.ends().into()).collect())
@@ -173,11 +180,9 @@ impl Parameters {
             .find_map(|setting| if let Setting::Message(kind) = setting { Some(*kind) } else { None })
     }
 
-    /// Returns the file that the fault names, if any.
-    pub fn file(&self) -> Option<&str> {
-        self.0
-            .values()
-            .find_map(|setting| if let Setting::File(file) = setting { Some(&**file) } else { None })
+    /// Returns the text of a parameter, if it is set.
+    pub fn text(&self, parameter: &Parameter) -> Option<&str> {
+        if let Setting::Text(text) = self.get(parameter)? { Some(text) } else { None }
     }
 
     /// Returns the links that the fault names, if any.

@@ -19,6 +19,7 @@ mod runs;
 mod serve;
 mod shrink;
 mod simulator_check;
+mod steps;
 mod sweep;
 pub mod syntax;
 mod system_check;
@@ -62,7 +63,8 @@ fn run(command: Command) -> ExitCode {
     match command {
         Command::Test(args) => test::test(*args).into(),
         Command::Up(args) => up::up(*args).into(),
-        Command::Fault { args, .. } => up::fault(&args).into(),
+        Command::Fault { args, .. } => up::fault(&args),
+        Command::Steps(args) => steps::steps(*args).into(),
         Command::Maelstrom { command: MaelstromCommand::Test { args, .. } } => maelstrom::test(&args).into(),
         Command::Record(args) => test::record(args.spec()).into(),
         Command::Machine => vm::run_guest(),

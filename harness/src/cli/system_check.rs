@@ -149,7 +149,8 @@ fn try_workloads(
     let first = rules.workloads.iter().next();
     let is_tried = |check: &Check| {
         let has_operations = first.is_some_and(|(name, _)| check.applies_to(name));
-        let needs_none = check.is_live() && !matches!(check.method, Method::Output(When::Eventually, _));
+        let needs_none = check.is_live()
+            && !matches!(check.method, Method::Output(When::Eventually, _) | Method::Progress(..));
         (has_operations || needs_none) && check.method != Method::Assertions
     };
     let (checks, untried): (Vec<Check>, Vec<Check>) = rules.checks.iter().cloned().partition(is_tried);

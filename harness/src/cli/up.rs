@@ -5,12 +5,13 @@ use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
 use crate::report::text;
-use crate::run::by_hand::{self, Response, Session};
+use crate::run::by_hand::{Connection, Response, Session};
 use crate::run::{PreparedTest, Reporter, Test};
 use crate::spec::{Faults, Input, TestSpec, setup};
 use cluster::HarnessError;
 use serde_json::json;
 use std::path::Path;
+use std::process::{Command, ExitCode};
 use std::sync::atomic::Ordering;
 use systems::NodeVariables;
 use systems::internal::SystemSpec;
@@ -46,10 +47,14 @@ fn exit_of_command(session: &Session) -> Exit {
 
     match session.status.get() {
         Some(Err(why)) => failed(why.to_string(), Exit::Usage),
-        Some(Ok(status)) if !session.is_cut_off.load(Ordering::Relaxed) => match status.success() {
-            true => Exit::Valid,
-            false => failed(format!("it ended with {status}"), Exit::Invalid),
-        },
+        Some(Ok(status)) if !session.is_cut_off.load(Ordering::Relaxed) => {
+            terminal::data(|| json!({"command": {"passed": status.success(), "code": status.code()}}));
+            if status.success() {
+                Exit::Valid
+            } else {
+                failed(format!("it ended with {status}"), Exit::Invalid)
+            }
+        }
         _ => failed(
             "a signal, --time-limit or an error has ended the cluster first, so it has not passed".to_owned(),
             Exit::Unknown,
@@ -99,17 +104,37 @@ impl Reporter for Announcer {
     }
 }
 
-/// Sends faults to `tribunal up`, and prints their results. Returns `Exit::Unknown` unless all of them are in force.
-pub fn fault(args: &FaultArgs) -> Exit {
+/// Sends faults to `tribunal up`, and prints their results. Returns `Exit::Unknown` unless all of them are in force. With a command,
+/// it runs that under the faults, repairs them, and returns its exit code.
+pub fn fault(args: &FaultArgs) -> ExitCode {
     let run = args.run.clone().unwrap_or_else(|| args.store.join("latest"));
-    let responses = match by_hand::request(&run, &args.faults.join(",").to_lowercase()) {
-        Ok(responses) => responses,
-        Err(why) => {
-            let error = HarnessError::new(format!("send a fault to {}", run.display()), why);
-            let advice = "Start the cluster with `tribunal up`, as the same user; if that is elsewhere, name its directory with --run.";
-            return terminal::fail(&error.advise(advice), Exit::Usage);
-        }
+    let unreachable = |why: std::io::Error| {
+        let error = HarnessError::new(format!("send a fault to {}", run.display()), why);
+        let advice = "Start the cluster with `tribunal up`, as the same user; if that is elsewhere, name its directory with --run.";
+        terminal::fail(&error.advise(advice), Exit::Usage)
     };
+    let mut connection = match Connection::open(&run, &args.faults, !args.command.is_empty()) {
+        Ok(connection) => connection,
+        Err(why) => return unreachable(why).into(),
+    };
+
+    let exit = connection.responses().map_or_else(unreachable, |responses| print_all(&responses));
+    let Some((program, arguments)) = args.command.split_first().filter(|_| exit == Exit::Valid) else {
+        return exit.into();
+    };
+    let status = Command::new(program).args(arguments).status();
+    let repaired = connection.repair().map_or_else(unreachable, |responses| print_all(&responses));
+
+    match status.map(|status| status.code().and_then(|code| u8::try_from(code).ok())) {
+        Err(why) => terminal::fail(&HarnessError::new(format!("run {program}"), why), Exit::Usage).into(),
+        // A command that has passed has shown nothing if its fault had no effect.
+        Ok(Some(0)) => repaired.into(),
+        Ok(code) => code.map_or(Exit::Invalid.into(), ExitCode::from),
+    }
+}
+
+/// Prints the results of faults. Returns `Exit::Unknown` unless all of them are in force.
+fn print_all(responses: &[Response]) -> Exit {
     let print = |response: &Response| {
         let (line, exit) = match response {
             Response::Installed { fault, evidence } => {

@@ -4,6 +4,7 @@ pub mod compare;
 pub mod replay;
 mod seeds;
 pub mod shrink;
+pub mod steps;
 pub mod sweep;
 
 use crate::run::Silent;

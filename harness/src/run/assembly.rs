@@ -11,6 +11,7 @@ use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
 use crate::check::rules;
+use crate::check::rules::progress::ProgressChecks;
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults};
@@ -69,6 +70,8 @@ pub struct Recording<'r> {
     pub copied_at: Option<Time>,
     /// The number of test suites that have not ended once in the main phase.
     pub jobs: Arc<AtomicUsize>,
+    /// The checks for which the load goes on after the last repair.
+    pub progress: Option<&'r mut ProgressChecks>,
     pub by_hand: Option<ByHand>,
 }
 
@@ -226,6 +229,7 @@ impl Assembly {
             stop_main,
             copied_at,
             jobs,
+            progress,
             by_hand,
         } = recording;
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
@@ -268,8 +272,8 @@ impl Assembly {
         if let Some(observer) = observer {
             run = run.observed_by(observer);
         }
-        let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
-        let run = run.patient(spec.late_answers.unwrap_or_default(), faults.paced);
+        let run = run.balanced(self.system.application().balance).following(jobs, by_hand).awaiting(progress);
+        let run = run.patient(spec.late_answers.unwrap_or_default(), faults.order);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
 
         let added = extension.map(|extension| extension.steps).filter(|steps| !steps.is_empty());
@@ -356,6 +360,7 @@ impl Assembly {
             stop_main: None,
             copied_at: None,
             jobs: Arc::default(),
+            progress: None,
             by_hand: None,
         };
         let end = self.execute(cluster.as_mut(), &mut faults, recording, stop)?;

@@ -1,5 +1,7 @@
 //! Faults that the user requests while a cluster runs: `tribunal up` listens on a socket in its run directory, and
 //! `tribunal fault` sends it a list of faults. They are injected and recorded like those of a plan.
+//!
+//! Tests send their faults as JSON, and these last as long as the connection (docs/reference/fault-socket.md).
 
 use crate::check::rules::environment;
 use crate::spec::TestSpec;
@@ -11,11 +13,12 @@ use history::internal::Kind;
 use history::naming::with_nodes;
 use history::{Event, Fault, Injection, Rng, Time};
 use linux::lineage::{Lineage, Role};
-use nemesis::internal::{Intent, Plan, Step};
+use nemesis::internal::{Effect, Intent, Plan, Step, describe};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::Shutdown;
 use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -28,6 +31,10 @@ use systems::internal::SystemSpec;
 
 /// The variable with the run directory, for the command of `tribunal up`.
 pub const RUN_VARIABLE: &str = "TRIBUNAL_RUN";
+/// The variable with the address of the socket.
+const SOCKET_VARIABLE: &str = "TRIBUNAL_SOCKET";
+/// The longest path that the address of a socket can have.
+const LONGEST_ADDRESS: usize = 107;
 const SOCKET: &str = "faults.socket";
 /// The request that repairs all faults.
 const HEAL: &str = "heal";
@@ -49,10 +56,14 @@ pub struct Session {
 
 impl Session {
     /// Starts the command, if there is one, where clients run. It stays in this process group, so that it can use the terminal.
-    fn start(&self, variables: &Variables, run: &Path, cluster: &dyn Cluster) {
+    fn start(&self, variables: &Variables, (run, socket): (&Path, &Path), cluster: &dyn Cluster) {
         let Some((program, arguments)) = self.command.split_first() else { return };
         let mut command = Command::new(program);
-        command.args(arguments).envs(environment(variables)).env(RUN_VARIABLE, run);
+        command
+            .args(arguments)
+            .envs(environment(variables))
+            .env(RUN_VARIABLE, run)
+            .env(SOCKET_VARIABLE, socket);
         linux::process::kill_on_parent_exit(&mut command);
         if let Some(lineage) = Lineage::own(Role::Session) {
             lineage.add(&mut command);
@@ -110,17 +121,55 @@ fn with_socket<T>(run: &Path, action: impl FnOnce(PathBuf) -> io::Result<T>) -> 
     action(format!("/proc/self/fd/{}/{SOCKET}", directory.as_raw_fd()).into())
 }
 
-/// Sends a list of faults to the run in this directory, and waits for their results.
-///
-/// # Errors
-/// If it does not listen, or ends before it has responded.
-pub fn request(run: &Path, list: &str) -> io::Result<Vec<Response>> {
-    let mut stream = with_socket(run, UnixStream::connect)?;
-    writeln!(stream, "{}", list.replace('\n', " "))?;
-    let lines = BufReader::new(stream).lines().map(|line| Ok(serde_json::from_str(&line?)?));
-    let mut responses = lines.collect::<io::Result<Vec<Response>>>()?;
-    let is_whole = responses.pop_if(|last| matches!(last, Response::Done)).is_some();
-    if is_whole { Ok(responses) } else { Err(io::Error::other("the run has ended meanwhile")) }
+/// A request for faults that last until its connection ends.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Scoped {
+    faults: Vec<String>,
+}
+
+/// The calling side.
+pub struct Connection(BufReader<UnixStream>);
+
+impl Connection {
+    /// Sends faults to the run in this directory. With `is_scoped`, they last until the connection ends.
+    ///
+    /// # Errors
+    /// If it does not listen.
+    pub fn open(run: &Path, faults: &[String], is_scoped: bool) -> io::Result<Connection> {
+        let mut stream = with_socket(run, UnixStream::connect)?;
+        let line = if is_scoped {
+            serde_json::to_string(&Scoped { faults: faults.to_vec() })?
+        } else {
+            faults.join(",")
+        };
+        writeln!(stream, "{}", line.replace('\n', " "))?;
+        Ok(Connection(BufReader::new(stream)))
+    }
+
+    /// Waits for the results of the faults, or of their repair.
+    ///
+    /// # Errors
+    /// If the run ends before it has responded.
+    pub fn responses(&mut self) -> io::Result<Vec<Response>> {
+        let mut responses = Vec::new();
+        for line in (&mut self.0).lines() {
+            match serde_json::from_str(&line?)? {
+                Response::Done => return Ok(responses),
+                response => responses.push(response),
+            }
+        }
+        Err(io::Error::other("the run has ended meanwhile"))
+    }
+
+    /// Ends scoped faults, and returns their late results and those of the repair.
+    ///
+    /// # Errors
+    /// Those of [`Connection::responses`].
+    pub fn repair(mut self) -> io::Result<Vec<Response>> {
+        self.0.get_ref().shutdown(Shutdown::Write)?;
+        self.responses()
+    }
 }
 
 /// The listening side. It serves one caller at a time.
@@ -131,6 +180,10 @@ pub struct ByHand {
     rng: Rng,
     session: Session,
     caller: Option<Caller>,
+    /// The earlier callers whose faults last until they close their connections, or have no result yet.
+    earlier: Vec<Caller>,
+    /// Keeps the address in [`SOCKET_VARIABLE`] valid.
+    _directory: File,
     /// Keeps the thread alive whose network namespace was announced.
     _beside_clients: mpsc::Sender<()>,
 }
@@ -140,9 +193,28 @@ struct Caller {
     since: Instant,
     /// Its faults that have no result yet.
     open: Vec<Fault>,
+    /// The kinds to repair when it closes its connection; `None` if its faults stay.
+    scope: Option<BTreeSet<Kind>>,
 }
 
 impl Caller {
+    /// Returns whether it has its results, or lacks only those that need traffic.
+    fn is_served(&self) -> bool {
+        let needs_traffic = |fault: &Fault| {
+            let fault = history::internal::Fault::from(fault.clone());
+            !fault.is_repair()
+                && matches!(describe(&fault.kind()).effect, Effect::Partition | Effect::Network)
+        };
+        self.open.is_empty() || self.open.iter().all(needs_traffic) && self.since.elapsed() > EVIDENCE_TIME
+    }
+
+    /// Returns whether its faults are to be repaired. Whatever else it sends is skipped.
+    fn has_left(&self) -> bool {
+        let is_idle = |error: io::Error| error.kind() == io::ErrorKind::WouldBlock;
+        self.scope.is_some()
+            && (&self.stream).read(&mut [0; 256]).map_or_else(|error| !is_idle(error), |length| length == 0)
+    }
+
     fn send(&mut self, response: &Response) {
         let _gone = serde_json::to_string(response).map(|line| writeln!(self.stream, "{line}"));
     }
@@ -184,7 +256,12 @@ impl ByHand {
             &variables,
             namespace.filter(|it| fs::read_link(it).ok() != fs::read_link("/proc/self/ns/net").ok()),
         );
-        session.start(&variables, &run, cluster);
+
+        let directory = File::open(&run).map_err(failed)?;
+        let short = || format!("/proc/{}/fd/{}/{SOCKET}", std::process::id(), directory.as_raw_fd()).into();
+        let socket = Some(run.join(SOCKET)).filter(|path| path.as_os_str().len() <= LONGEST_ADDRESS);
+        session.start(&variables, (&run, &socket.unwrap_or_else(short)), cluster);
+
         let (test, rng) =
             ((spec.clone(), system.clone(), FaultSupport::of(cluster)), Rng::new(spec.seed.unwrap_or(0)));
         Ok(ByHand {
@@ -194,6 +271,8 @@ impl ByHand {
             rng: rng.split("by hand"),
             session,
             caller: None,
+            earlier: Vec::new(),
+            _directory: directory,
             _beside_clients: alive,
         })
     }
@@ -205,30 +284,52 @@ impl ByHand {
 
     /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults so far.
     pub fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>) -> Plan {
-        let is_link = |fault: &Fault| matches!(fault, Fault::Cut { .. } | Fault::Impair { .. });
-        let is_served = |it: &mut Caller| {
-            it.open.is_empty() || it.open.iter().all(is_link) && it.since.elapsed() > EVIDENCE_TIME
-        };
-        if let Some(mut caller) = self.caller.take_if(is_served) {
-            for fault in std::mem::take(&mut caller.open) {
+        if let Some(mut caller) = self.caller.take_if(|caller| caller.is_served()) {
+            for fault in caller.open.clone() {
                 caller.send(&Response::Waiting { fault: self.named(&fault) });
             }
             caller.send(&Response::Done);
+            self.earlier.push(caller);
+        }
+        self.earlier.retain(|caller| caller.scope.is_some() || !caller.open.is_empty());
+        if self.caller.is_some() {
+            return Plan::default();
         }
 
-        let accepted = self.caller.is_none().then(|| self.listener.accept().ok()).flatten();
-        let Some((stream, _)) = accepted else { return Plan::default() };
-        let mut list = String::new();
-        let read = stream.set_read_timeout(Some(EVIDENCE_TIME));
-        let read = read.and_then(|()| BufReader::new(&stream).take(1 << 16).read_line(&mut list));
-        let mut caller = Caller { stream, since: Instant::now(), open: Vec::new() };
+        if let Some(place) = self.earlier.iter().position(Caller::has_left) {
+            let mut caller = self.earlier.remove(place);
+            let repairs =
+                caller.scope.take().into_iter().flatten().map(|kind| Step::repair(at, &kind)).collect();
+            self.caller = Some(Caller { since: Instant::now(), ..caller });
+            return Plan(repairs);
+        }
+        self.listener.accept().map(|(stream, _)| self.begin_request(stream, at, injected)).unwrap_or_default()
+    }
 
-        let steps: Result<Vec<Step>, String> = match (read, list.trim()) {
-            (Err(why), _) => Err(why.to_string()),
-            (_, HEAL) => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
-            (_, list) => list.split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
-        };
-        let steps = steps.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
+    /// Reads the request of a new caller, and returns its steps.
+    fn begin_request(&mut self, stream: UnixStream, at: Time, injected: &BTreeSet<Kind>) -> Plan {
+        let mut line = String::new();
+        let read = stream.set_read_timeout(Some(EVIDENCE_TIME));
+        let read = read.and_then(|()| BufReader::new(&stream).take(1 << 16).read_line(&mut line));
+        // The run must not wait for a caller.
+        let read = read.and_then(|_| stream.set_nonblocking(true)).map_err(|why| why.to_string());
+
+        let is_scoped = line.trim_start().starts_with('{');
+        let list = read.and_then(|()| match is_scoped {
+            true => serde_json::from_str(&line)
+                .map(|Scoped { faults }| faults.join(","))
+                .map_err(|why| why.to_string()),
+            false => Ok(line),
+        });
+        let steps = list.and_then(|list| match list.trim().eq_ignore_ascii_case(HEAL) {
+            true => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
+            false => list.trim().split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
+        });
+
+        let mut caller = Caller { stream, since: Instant::now(), open: Vec::new(), scope: None };
+        let steps: Vec<Step> =
+            steps.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
+        caller.scope = is_scoped.then(|| steps.iter().map(|step| step.action.kind()).collect());
         self.caller = Some(caller);
         Plan(steps)
     }
@@ -248,23 +349,26 @@ impl ByHand {
     pub fn observe(&mut self, event: &Event) {
         let (Event::Inject(requested) | Event::Injected { fault: requested, .. }) = event else { return };
         let fault = self.named(requested);
-        let Some(caller) = &mut self.caller else { return };
-        let Event::Injected { result, .. } = event else { return caller.open.push((**requested).clone()) };
-        let is_its = caller
-            .open
-            .iter()
-            .position(|open| *open == **requested)
-            .map(|at| caller.open.remove(at))
-            .is_some();
-        match (**result).clone() {
-            Injection::Skipped(evidence) => caller.send(&Response::Skipped { fault, evidence }),
-            // The late evidence of an earlier request.
-            _ if !is_its => {}
-            Injection::Installed(evidence) => {
-                caller.send(&Response::Installed { fault, evidence: evidence.0 })
+        let Event::Injected { result, .. } = event else {
+            return self.caller.iter_mut().for_each(|caller| caller.open.push((**requested).clone()));
+        };
+        let response = match (**result).clone() {
+            Injection::Installed(evidence) => Response::Installed { fault, evidence: evidence.0 },
+            Injection::Skipped(evidence) => Response::Skipped { fault, evidence },
+            Injection::Doubtful(evidence) => Response::Doubtful { fault, evidence },
+        };
+
+        for caller in self.earlier.iter_mut().chain(&mut self.caller) {
+            if let Some(place) = caller.open.iter().position(|open| *open == **requested) {
+                caller.open.remove(place);
+                return caller.send(&response);
             }
-            Injection::Doubtful(evidence) => caller.send(&Response::Doubtful { fault, evidence }),
         }
+        // A fault for which there are no nodes is skipped without being injected.
+        self.caller
+            .iter_mut()
+            .filter(|_| matches!(response, Response::Skipped { .. }))
+            .for_each(|it| it.send(&response));
     }
 }
 

@@ -5,6 +5,7 @@
 //! written to the operating system in one write before any is executed. A completion recorded late or an invocation
 //! recorded early only widens an interval: it can hide an anomaly, but never create one.
 
+use crate::check::rules::progress::ProgressChecks;
 use crate::check::tally::Tally;
 use crate::run::branch_points::BranchPoints;
 use crate::run::by_hand::ByHand;
@@ -21,7 +22,7 @@ use history::{
     Time, UnknownReason,
 };
 use nemesis::ClusterView;
-use nemesis::internal::{Due, Executor, Plan};
+use nemesis::internal::{Due, Executor, Order, Plan};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::sync::Arc;
@@ -106,6 +107,7 @@ pub struct Run<'r, W: Write> {
     /// The number of test suites that have not ended once in the main phase.
     jobs: Arc<AtomicUsize>,
     by_hand: Option<ByHand>,
+    progress: Option<&'r mut ProgressChecks>,
     late: LateCalls,
     pace: Option<Pace>,
     /// For each kind of call that has completed, whether one has succeeded.
@@ -179,6 +181,7 @@ impl<'r, W: Write> Run<'r, W> {
             injected: BTreeSet::new(),
             jobs: Arc::default(),
             by_hand: None,
+            progress: None,
             late: LateCalls::default(),
             pace: None,
             installed: BTreeSet::new(),
@@ -230,9 +233,16 @@ impl<'r, W: Write> Run<'r, W> {
         Run { jobs, by_hand, ..self }
     }
 
-    /// Keeps calls of the main phase open for `late_answers` after their timeout. If `paced`, faults wait until the system has recovered.
-    pub(super) fn patient(self, late_answers: Duration, paced: bool) -> Run<'r, W> {
-        Run { late: LateCalls::new(late_answers), pace: paced.then(|| Pace::new(self.config.heal)), ..self }
+    /// Makes the main phase end with a time without faults, which lasts until these checks have their results.
+    pub(super) fn awaiting(self, progress: Option<&'r mut ProgressChecks>) -> Run<'r, W> {
+        Run { progress: progress.filter(|checks| !checks.is_empty()), ..self }
+    }
+
+    /// Keeps calls of the main phase open for `late_answers` after their timeout. If the order is paced, faults wait until the system has
+    /// recovered.
+    pub(super) fn patient(self, late_answers: Duration, order: Order) -> Run<'r, W> {
+        let pace = order.paced.then(|| Pace::new(self.config.heal, !order.sparse));
+        Run { late: LateCalls::new(late_answers), pace, ..self }
     }
 
     /// Sets how clients choose the node for an operation.
@@ -311,6 +321,25 @@ impl<'r, W: Write> Run<'r, W> {
         self.record_usage();
         executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
         self.cluster.await_messages(Vec::new());
+
+        let progress = self.progress.take().filter(|_| self.config.healing && self.goes_on(Phase::Main));
+        progress.map_or(Ok(()), |progress| self.await_progress(progress))
+    }
+
+    /// Repairs all faults, and lets the clients go on until each node has shown its work or its time is over.
+    fn await_progress(&mut self, progress: &mut ProgressChecks) -> Result<(), HarnessError> {
+        self.injected.clone().into_iter().try_for_each(|kind| self.inject_fault(Fault::Repair(kind)))?;
+        self.execute_actions()?;
+
+        let limit = self.cluster.now() + self.config.heal * SLOWEST_INJECTION;
+        while self.goes_on(Phase::Main) {
+            let now = self.cluster.now();
+            let goes_on = if self.injecting > 0 { now < limit } else { progress.is_waiting(now) };
+            if !goes_on {
+                break;
+            }
+            self.run_phase(Phase::Main, None, now + POLL_INTERVAL)?;
+        }
         Ok(())
     }
 

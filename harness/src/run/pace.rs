@@ -19,6 +19,8 @@ const FIRST_LIMIT: Duration = Duration::from_secs(5);
 pub struct Pace {
     /// How long a fault waits at most.
     limit: Duration,
+    /// Whether a repair waits for a recovery under its fault. A system without replicas has none.
+    holds_repairs: bool,
     /// The time of the last fault or repair, unless the system has recovered from it.
     changed: Option<Time>,
     /// Whether that was a fault.
@@ -34,9 +36,18 @@ pub struct Pace {
 
 impl Pace {
     /// Creates the pace of a run in which a fault waits at most for `limit`.
-    pub fn new(limit: Duration) -> Pace {
+    pub fn new(limit: Duration, holds_repairs: bool) -> Pace {
         let (callers, longest) = (BTreeSet::new(), Duration::ZERO);
-        Pace { limit, changed: None, is_fault: false, callers, has_calls: false, has_writes: false, longest }
+        Pace {
+            limit,
+            holds_repairs,
+            changed: None,
+            is_fault: false,
+            callers,
+            has_calls: false,
+            has_writes: false,
+            longest,
+        }
     }
 
     /// Follows an event of the run.
@@ -68,6 +79,7 @@ impl Pace {
         };
         let waited = now.since(changed);
         let limit = match (step.action.is_repair(), self.is_fault) {
+            (true, true) if !self.holds_repairs => Duration::ZERO,
             // The system may not recover at all under this fault. A short recovery was no election.
             (true, true) if self.longest < 2 * STEP => FIRST_LIMIT,
             (true, true) => 2 * self.longest,

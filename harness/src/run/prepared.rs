@@ -478,7 +478,7 @@ impl PreparedTest {
         // A suite is not repeated after it has failed, so further faults would meet nothing.
         let has_only_suites = self.assembly.workload.name == workloads::own::NONE && self.session.is_none();
         let stop_main = stop_main.or_else(|| has_only_suites.then(Arc::default));
-        let checks = self
+        let mut checks = self
             .start_checks(cluster, &stop_main.clone().unwrap_or_default(), stop)
             .inspect_err(|_| reporter.status(""))?;
 
@@ -505,6 +505,7 @@ impl PreparedTest {
             stop_main: stop_main.clone(),
             copied_at: planned_stop.map(|stop| stop.branch),
             jobs: checks.jobs(),
+            progress: Some(&mut checks.progress),
             by_hand: by_hand.transpose()?,
         };
         let end = self.assembly.execute(cluster, &mut self.faults, recording, stop);

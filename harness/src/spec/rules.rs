@@ -55,6 +55,8 @@ pub enum Method {
     Model { operations: Vec<String>, ignore: Vec<String>, partition_by: Option<String> },
     /// No line of a log may match this pattern.
     Log(String),
+    /// After all repairs, the log of each of these nodes must get a line that matches the pattern.
+    Progress(String, Vec<NodeId>),
     /// No assertion of a process may fail.
     Assertions,
 }
@@ -70,23 +72,26 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         ignore: ignore.clone().unwrap_or_default(),
         partition_by: partition_by.clone(),
     };
+    let nodes = nodes_of(section.role.as_deref(), definition)?;
     let methods = [
         command.clone().map(|words| (Method::Output(when, output.clone().unwrap_or_default()), words)),
         suite.clone().map(|words| (Method::Suite { is_typed: false }, words)),
         model.clone().map(|words| (of_model, words)),
         log.clone().map(|pattern| (Method::Log(pattern), Vec::new())),
+        section.progress.clone().map(|pattern| (Method::Progress(pattern, nodes), Vec::new())),
         section.assertions.then_some((Method::Assertions, Vec::new())),
     ];
     let Ok([(method, words)]) = <[_; 1]>::try_from(Vec::from_iter(methods.into_iter().flatten())) else {
         return Err(
-            "it needs exactly one of `command`, `suite`, `model`, `log` and `assertions = true`".to_owned()
+            "it needs exactly one of `command`, `suite`, `model`, `log`, `progress` and `assertions = true`"
+                .to_owned(),
         );
     };
 
     let has_output_keys = section.when.is_some() || output.is_some();
     let has_model_keys = operations.is_some() || ignore.is_some() || partition_by.is_some();
-    let is_repeated = command.is_some() && when != When::History;
-    let has_command = !matches!(method, Method::Log(_) | Method::Assertions);
+    let is_repeated = command.is_some() && when != When::History || section.progress.is_some();
+    let has_command = !matches!(method, Method::Log(_) | Method::Progress(..) | Method::Assertions);
     let lacks_program = words.first().is_none_or(|program| program.trim().is_empty());
     let mistakes = [
         (has_output_keys && command.is_none(), "`when` and `output` need `command`"),
@@ -95,6 +100,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
             section.within.is_some() && !is_repeated,
             "`within` needs `when` to be \"always\" or \"eventually\"",
         ),
+        (section.role.is_some() && section.progress.is_none(), "`role` needs `progress`"),
         (section.timeout.is_some() && !has_command, "`timeout` needs a command"),
         (has_command && lacks_program, "its command is empty"),
         (
@@ -107,6 +113,20 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         Some((_, why)) => Err(why.to_owned()),
         None => Ok((method, words)),
     }
+}
+
+/// Returns the nodes of a role, or all.
+fn nodes_of(role: Option<&str>, definition: &Description) -> Result<Vec<NodeId>, String> {
+    let (Some(role), roles) = (role, &definition.application().roles) else {
+        return Ok(NodeId::all(definition.nodes));
+    };
+    let nodes = roles
+        .iter()
+        .find(|(name, _)| typed::name(name) == typed::name(role))
+        .map(|(_, nodes)| nodes.to_vec());
+    nodes.ok_or_else(|| {
+        format!("there is no role {role:?}{}", suggest::hint(role, roles.iter().map(|(name, _)| name)))
+    })
 }
 
 /// Returns whether a command depends on where the history and its faults are stored.
@@ -144,7 +164,10 @@ impl Check {
 
     /// Returns whether it needs the running system.
     pub fn is_live(&self) -> bool {
-        matches!(self.method, Method::Output(When::Always | When::Eventually, _) | Method::Suite { .. })
+        matches!(
+            self.method,
+            Method::Output(When::Always | When::Eventually, _) | Method::Suite { .. } | Method::Progress(..)
+        )
     }
 
     fn validate(&self, definition: &Description) -> Result<(), String> {
@@ -152,7 +175,7 @@ impl Check {
         {
             return Err("name the rule in one line, such as \"no seat is sold twice\"".to_owned());
         }
-        if let Method::Log(pattern) = &self.method {
+        if let Method::Log(pattern) | Method::Progress(pattern, _) = &self.method {
             checkers::LogPattern::new(pattern, Vec::new())?;
         }
 
@@ -277,7 +300,14 @@ impl Rules {
             timeout: LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2)),
             within: WITHIN,
         });
-        self.checks.into_iter().filter(|check| check.applies_to(workload)).chain(typed).collect()
+        let mut checks =
+            Vec::from_iter(self.checks.into_iter().filter(|check| check.applies_to(workload)).chain(typed));
+
+        // Without any load, a node has no work to show.
+        let has_load =
+            workload != NONE || checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
+        checks.retain(|check| has_load || !matches!(check.method, Method::Progress(..)));
+        checks
     }
 }
 

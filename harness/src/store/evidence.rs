@@ -21,6 +21,15 @@ struct Line<'a> {
     facts: &'a [Fact],
 }
 
+/// Returns the facts with this name in the evidence of all repairs of a run.
+pub fn read_repairs(run: &Path, name: &str) -> Vec<serde_json::Value> {
+    let text = std::fs::read_to_string(run.join(FILE)).unwrap_or_default();
+    let lines = text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
+    let facts =
+        lines.filter(|line| line["repair"] == true).filter_map(|line| line["facts"].as_array().cloned());
+    facts.flatten().filter(|fact| fact["fact"] == name).collect()
+}
+
 /// Writes `evidence.jsonl`. The file is created with its first line.
 pub struct EvidenceWriter {
     path: PathBuf,

@@ -21,6 +21,7 @@ fn value(parameter: &Parameter) -> &'static str {
         Unit::Flag => "true",
         Unit::Message => "MESSAGE",
         Unit::File => "FILE",
+        Unit::Text => "TEXT",
         Unit::Links => "SENDERS/RECEIVERS",
     }
 }

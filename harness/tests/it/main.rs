@@ -48,6 +48,7 @@ mod races;
 mod readings;
 mod released_files;
 mod remote_engines;
+mod requests;
 mod runs;
 mod secrets;
 mod serve;

@@ -359,7 +359,7 @@ fn corruption(damage: &FileCorruption) -> crate::intent::Intent {
             (intent.variant("rollback").with(&damage::AFTER, i64::from(*after_ms)), &None)
         }
     };
-    file.iter().fold(intent, |intent, file| intent.with(&damage::FILE, Setting::File(file.clone())))
+    file.iter().fold(intent, |intent, file| intent.with(&damage::FILE, Setting::Text(file.clone())))
 }
 
 /// Returns the intent that records this fault.

@@ -49,7 +49,7 @@ fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
 }
 
 fn record(intent: &Intent, nodes: Vec<NodeId>) -> Fault {
-    let file = intent.parameters.file().map(str::to_owned);
+    let file = intent.parameters.text(&FILE).map(str::to_owned);
     let damage = match intent.variant_name() {
         "rot" => FileCorruption::Rot { file },
         "truncate" => FileCorruption::Truncate { file, permille: intent.parameters.number(&SHARE) },

@@ -6,10 +6,11 @@ pub(crate) mod members;
 pub(crate) mod packets;
 pub(crate) mod partition;
 pub(crate) mod processes;
+pub(crate) mod requests;
 pub(crate) mod resources;
 
 use crate::Selector;
-use crate::description::{Effect, FaultType, Variant};
+use crate::description::{Effect, FaultType};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
 use history::internal::Kind;
@@ -26,17 +27,8 @@ pub static FAULT_TYPES: &[FaultType] = &[
     resources::PRESSURE,
     damage::DAMAGE,
     members::MEMBERS,
-    FaultType {
-        variants: &[
-            Variant::new("reset", "connections with other nodes are reset"),
-            Variant::new("reset-clients", "connections with clients are reset"),
-        ],
-        ..FaultType::new(
-            "connection",
-            Effect::Network,
-            "open TCP connections are reset, as by a firewall that forgets them; not in `all`",
-        )
-    },
+    requests::CONNECTION,
+    requests::REQUEST,
     FaultType::new(
         "thread",
         Effect::Processes,

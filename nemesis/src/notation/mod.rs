@@ -13,7 +13,7 @@ pub(crate) use nodes::sides;
 
 use crate::Selector;
 use crate::faults::{self, FAULT_TYPES};
-use crate::parameters::Setting;
+use crate::parameters::{Parameter, Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
 use history::internal::{Access, CallTrigger, End, Kind, Trigger};
@@ -141,9 +141,12 @@ impl Registry {
         let intent = &request.intent;
         let mut text = intent.kind.to_string();
 
-        // Links say themselves which variant they are.
+        // Links say themselves which variant they are, if only one has links.
+        let implies = |it: &Parameter| it.unit == Unit::Links && it.only_variant().is_some();
+        let is_implied =
+            intent.parameters.links().is_some() && intent.description.parameters.iter().any(implies);
         let main = intent.variant.and_then(|variant| variant.main);
-        if let Some(variant) = intent.variant.filter(|_| intent.parameters.links().is_none()) {
+        if let Some(variant) = intent.variant.filter(|_| !is_implied) {
             let value = main.and_then(|main| Some(values::print(main.unit, intent.parameters.get(main)?)));
             let _ = write!(
                 text,

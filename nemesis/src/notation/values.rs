@@ -11,7 +11,7 @@ pub const TRUE: &str = "true";
 /// What stands between the lowest and the highest value.
 const RANGE: &str = "..";
 
-/// The characters of a file name that would end it, each with what stands for it. The last one begins the others.
+/// The characters of a text that would end it, each with what stands for it. The last one begins the others.
 const ESCAPES: [(&str, &str); 5] = [(":", "%3A"), (",", "%2C"), ("@", "%40"), (" ", "%20"), ("%", "%25")];
 
 /// Reads the value of a parameter that names no links.
@@ -20,10 +20,13 @@ pub fn parse(parameter: &Parameter, text: &str) -> Result<Setting, String> {
     match unit {
         Unit::Message => return text.parse().map(Setting::Message),
         Unit::File if text.is_empty() => return Err(format!("{name} is empty: name a file, or remove it")),
-        Unit::File => {
+        Unit::Text if text.is_empty() => {
+            return Err(format!("{name} is empty: give it a value, or remove it"));
+        }
+        Unit::File | Unit::Text => {
             let file =
                 ESCAPES.iter().fold(text.to_owned(), |file, (plain, escaped)| file.replace(escaped, plain));
-            return Ok(Setting::File(file));
+            return Ok(Setting::Text(file));
         }
         _ => {}
     }
@@ -43,7 +46,7 @@ pub fn print(unit: Unit, setting: &Setting) -> String {
             print_range(*low, *high, |number| print_number(unit, number))
         }
         Setting::Message(kind) => kind.to_string(),
-        Setting::File(file) => {
+        Setting::Text(file) => {
             ESCAPES.iter().rfold(file.clone(), |file, (plain, escaped)| file.replace(plain, escaped))
         }
         Setting::Links(_) => String::new(),

@@ -110,10 +110,9 @@ impl<'r> Words<'r> {
         Ok(())
     }
 
-    /// Adds links to those of earlier words. They imply their variant.
+    /// Adds links to those of earlier words. They imply their variant, if only one has links.
     fn add_links(&mut self, parameter: &Parameter, mut links: Links) -> Result<(), String> {
-        let implied =
-            parameter.variants.first().and_then(|name| self.request.intent.description.variant(name));
+        let implied = parameter.only_variant().and_then(|name| self.request.intent.description.variant(name));
         implied.map_or(Ok(()), |variant| self.set_variant(variant))?;
 
         let parameters = &mut self.request.intent.parameters;

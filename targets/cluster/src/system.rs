@@ -148,6 +148,12 @@ pub trait System: Send + Sync {
         Box::pin(std::future::ready(Err(format!("there is no fault {name}"))))
     }
 
+    /// Returns what the user calls a node.
+    #[doc(hidden)]
+    fn node_name(&self, node: NodeId) -> String {
+        node.to_string()
+    }
+
     /// Returns the system calls for which a trigger waits; `None` if it waits for something else.
     #[doc(hidden)]
     fn crash_point(&self, _trigger: MessageKind) -> Option<history::internal::CrashPoint> {

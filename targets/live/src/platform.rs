@@ -5,11 +5,13 @@ use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
 use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
-use history::internal::{CrashPoint, ServiceTraffic};
+use history::internal::{CrashPoint, End, ServiceTraffic};
 use history::{FaultKind, NodeId, Rng, Time};
+use linux::net::internal::{Hit, Rule};
 use linux::virtual_time::internal::{PausedThread, Reached};
 use nix::unistd::Pid;
 use std::io;
+use std::net::Ipv4Addr;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, ExitStatus};
@@ -228,8 +230,22 @@ pub trait Hosts: Send + Sync {
 
 /// What a simulator does itself, and real hosts need mechanisms for or cannot do.
 pub trait Simulation {
-    /// Resets the connections of a node with the clients, or else with other nodes. Returns their number.
-    fn reset_connections(&self, node: NodeId, of_clients: bool) -> Result<usize, String>;
+    /// Resets the connections of a node with these ends: all, or those that it has accepted, at any port or at one. Returns their number.
+    fn reset_connections(
+        &self,
+        node: NodeId,
+        others: &[End],
+        accepted_at: Option<Option<u16>>,
+    ) -> Result<usize, String>;
+
+    /// Returns the address of a node, or of the clients.
+    fn address(&self, end: End) -> Ipv4Addr;
+
+    /// Begins the fault of requests or connections with this number.
+    fn tamper(&self, number: u64, rule: Rule) -> Result<(), String>;
+
+    /// Returns what that fault has affected since the last call. With `ends`, it also ends the fault.
+    fn take_hits(&self, number: u64, ends: bool) -> Vec<Hit>;
 
     /// Delays single threads of the nodes at random moments during this time.
     fn delay_threads(&self, time: Duration) -> Result<(), String>;

@@ -372,6 +372,10 @@ impl System for DefinedSystem {
         })
     }
 
+    fn node_name(&self, node: NodeId) -> String {
+        self.definition.application.roles.name(node)
+    }
+
     fn crash_point(&self, trigger: MessageKind) -> Option<history::internal::CrashPoint> {
         self.definition.application.own.crash_point(&trigger.to_string())
     }

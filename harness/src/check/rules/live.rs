@@ -5,6 +5,7 @@
 
 use super::answers::{self, Answer};
 use super::look::{Look, is_usual, look};
+use super::progress::ProgressChecks;
 use super::suite::{self, Pass};
 use super::{failed_start, finding, operations, undecided};
 use crate::check::fault_results::fault_attempts;
@@ -34,6 +35,8 @@ pub struct LiveChecks {
     running: Vec<Running>,
     abort: Arc<AtomicBool>,
     jobs: Arc<AtomicUsize>,
+    /// The checks that the main loop runs itself.
+    pub progress: ProgressChecks,
 }
 
 struct Running {
@@ -84,10 +87,11 @@ impl LiveChecks {
     ) -> Result<LiveChecks, HarnessError> {
         let (mut all, directory) =
             (LiveChecks::default(), std::path::absolute(directory).unwrap_or_default());
+        all.progress = ProgressChecks::new(checks, &directory);
         failed_start::await_exits(definition);
         failed_start::check(definition, cluster, &directory)?;
 
-        for check in checks.iter().filter(|check| check.is_live()) {
+        for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
             let variables = client_variables(definition, &cluster.addresses(), &directory);
             let watch = Watch {
                 check: check.clone(),
@@ -144,7 +148,7 @@ impl LiveChecks {
 
     /// Returns whether there are no such checks.
     pub fn is_empty(&self) -> bool {
-        self.running.is_empty()
+        self.running.is_empty() && self.progress.is_empty()
     }
 
     /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults were repaired.
@@ -170,7 +174,8 @@ impl LiveChecks {
             looks.error = file.as_ref().err().cloned().or(looks.error);
             looks.report(&running.check, history, cluster)
         };
-        self.running.iter().map(report).collect()
+        let reports = Vec::from_iter(self.running.iter().map(report));
+        [reports, std::mem::take(&mut self.progress).finish(history, &cluster.serving())].concat()
     }
 }
 

@@ -11,6 +11,7 @@ pub mod live;
 mod look;
 mod model;
 mod operations;
+pub mod progress;
 mod suite;
 
 pub use assertions::held as assertions_held;
@@ -86,6 +87,7 @@ pub fn conclude(
     let nothing = History::new();
     let report = |(check, stored): (&Check, Report)| match &check.method {
         _ if check.is_live() => Ok(stored),
+        Method::Progress(..) => Ok(stored),
         // The data of a valid run is deleted after its checks.
         _ if stored.verdict == Verdict::Valid && look::empty_data(check, &variables).is_some() => Ok(stored),
         Method::Log(pattern) => {

@@ -156,6 +156,8 @@ pub enum Command {
     Warden(WardenArgs),
     /// Start a system, print its addresses, and keep it running for `tribunal fault` until Ctrl-C
     Up(Box<TestArgs>),
+    /// Run a test once for each request that it causes between services and each way in which that can fail
+    Steps(Box<TestArgs>),
     /// Inject faults into the cluster of `tribunal up`, or repair them
     Fault {
         #[command(flatten)]
@@ -193,7 +195,7 @@ impl Command {
     /// Returns whether standard output is reserved for lines of JSON.
     pub fn wants_json(&self) -> bool {
         match self {
-            Command::Test(args) | Command::Up(args) => args.output.json,
+            Command::Test(args) | Command::Up(args) | Command::Steps(args) => args.output.json,
             Command::List { output, .. }
             | Command::Doctor { output, .. }
             | Command::Replay { output, .. }
@@ -220,8 +222,11 @@ fn optional_with_compose(directory: Arg) -> Arg {
 
 /// Returns the whole command line of the program.
 pub fn command() -> clap::Command {
-    let adapted =
-        |command: clap::Command| if command.get_name() == "up" { test::for_up(command) } else { command };
+    let adapted = |command: clap::Command| match command.get_name() {
+        "up" => test::for_up(command),
+        "steps" => test::for_steps(command),
+        _ => command,
+    };
     help::laid_out(Program::command().mut_subcommands(adapted))
 }
 

@@ -30,6 +30,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 5] = [
             ("doctor", "Try a definition, or show which faults work on this machine"),
             ("up", "Start a system and keep it running"),
             ("fault", "Inject or repair a fault in the system that `up` has started"),
+            ("steps", "Fail each request of one test in turn, and show which failure breaks what"),
             ("maelstrom", "Test a node with the command line of Maelstrom"),
         ],
     ),

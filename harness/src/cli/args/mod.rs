@@ -211,6 +211,9 @@ pub(crate) struct FaultArgs {
     /// Faults as for --nemesis, such as partition:app/db; `heal` repairs all
     #[arg(required = true, value_name = "FAULT")]
     pub faults: Vec<String>,
+    /// Command during which the faults last; its exit code is passed on
+    #[arg(last = true, value_name = "COMMAND")]
+    pub command: Vec<String>,
     /// Run directory of the cluster [default: the latest run]
     #[arg(long, value_name = "DIR", env = by_hand::RUN_VARIABLE)]
     pub run: Option<PathBuf>,

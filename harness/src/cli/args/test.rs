@@ -215,6 +215,14 @@ pub fn for_up(up: clap::Command) -> clap::Command {
         .mut_arg("json", |option| option)
 }
 
+/// Turns the options of `test` into those of `steps`, which runs `up` many times.
+pub fn for_steps(steps: clap::Command) -> clap::Command {
+    let ways = "Ways in which each request fails [default: request:lose,request:lose-reply,request:status]";
+    for_up(steps)
+        .mut_arg("nemesis", |option| option.hide(false).help(ways).long_help(None::<&str>))
+        .mut_arg("command", |option| option.required(true).help("Scenario or test to run where clients run"))
+}
+
 /// Reads `4` or `1-4`.
 fn txn_length(text: &str) -> Result<TxnLength, String> {
     let (least, most) = text.split_once('-').unwrap_or((text, text));

@@ -68,7 +68,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
 ///
 /// # Errors
 /// If the process cannot be started, or its output cannot be read.
-fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
+pub(in crate::explore) fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
     // This thread stays until the process has ended.
     linux::process::signal_on_parent_exit(command, STOP_SIGNAL);
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

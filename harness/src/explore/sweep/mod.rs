@@ -3,7 +3,7 @@
 //! The result of a test is a line in `results.jsonl`; a sweep that was killed continues with the tests that have none, or only an
 //! error.
 
-mod child;
+pub(super) mod child;
 pub mod detection;
 pub mod directory;
 pub mod kept_runs;

@@ -1,7 +1,7 @@
 //! Draws the plan of a run from the faults that were requested and those that its cluster supports.
 
 use super::requested::{RequestedFaults, with_hint};
-use super::tolerated::{documented_faults, is_default, left_out, obstacle, tolerated_faults};
+use super::tolerated::{documented_faults, is_application, is_default, left_out, obstacle, tolerated_faults};
 use super::{check_leader, registry};
 use crate::spec::TestSpec;
 use cluster::HarnessError;
@@ -35,8 +35,8 @@ pub struct PlannedFaults {
     pub optional: bool,
     /// What the plan was drawn from, if the main phase may be extended to make up for faults without effect.
     pub extensible: Option<Schedule>,
-    /// Whether each step of the plan waits until the system has recovered from the one before.
-    pub paced: bool,
+    /// How its faults follow each other.
+    pub order: Order,
 }
 
 /// What the faults of a run are planned for.
@@ -105,7 +105,7 @@ impl FaultPlanner<'_> {
             missing,
             left_out: self.left_out(requested)?,
             optional: matches!(requested, RequestedFaults::Tolerated),
-            paced: schedule.order.paced,
+            order: schedule.order,
             extensible: is_open.then(|| for_extension(schedule)),
         })
     }
@@ -149,8 +149,12 @@ impl FaultPlanner<'_> {
             }
             RequestedFaults::Default => {
                 let mut faults = possible(tolerated_faults(system, support)?);
-                faults.retain(|fault| is_default(&fault.intent.kind));
-                let order = Order { sparse: self.lacks_replicas(), ..Order::default() };
+                let is_application = is_application(system);
+                faults.retain(|fault| {
+                    is_default(&fault.intent.kind) || is_application && fault.intent.kind.basic().is_none()
+                });
+                let sparse = self.lacks_replicas();
+                let order = Order { sparse, paced: sparse && is_application, ..Order::default() };
                 Schedule { order, ..Schedule::new(faults, interval) }
             }
         };

@@ -141,7 +141,7 @@ fn a_nemesis_file_with_the_list_of_the_command_line_has_the_same_plan() {
     let from_file = planner.plan(&RequestedFaults::parse(&spec, &system, 5, &rng).unwrap(), &rng).unwrap();
 
     let typed = planned_with(&["--nemesis", faults]).unwrap();
-    assert!(from_file.paced && from_file.plan.0.len() > 6);
+    assert!(from_file.order.paced && from_file.plan.0.len() > 6);
     assert_eq!((from_file.plan, from_file.nemesis), (typed.plan, typed.nemesis));
 }
 

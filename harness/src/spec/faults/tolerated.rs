@@ -20,6 +20,16 @@ pub(super) fn is_default(kind: &Kind) -> bool {
     kind.basic().is_some_and(|kind| DEFAULT_FAULTS.contains(&kind))
 }
 
+/// What every application meets besides: a request has taken effect, and its reply is lost or late.
+const OF_APPLICATIONS: &str =
+    "request:lose-reply:writes=true:share=20%,request:delay-reply:share=4%:lasting=5s,connection:reset:all";
+
+/// Returns whether a system has servers of several roles, and does not say which faults it tolerates.
+pub(super) fn is_application(system: &SystemSpec) -> bool {
+    let has_roles = system.application().roles.iter().count() > 1;
+    matches!(system, SystemSpec::Defined(definition) if has_roles && !definition.has_guarantees())
+}
+
 /// Returns the faults that a system documents to tolerate, also damage to its data.
 pub(super) fn documented_faults(
     system: &SystemSpec,
@@ -37,7 +47,11 @@ pub(super) fn documented_faults(
 
     let in_all = FAULT_TYPES.iter().filter(|description| description.is_in_all).map(Request::any);
     let all: Vec<Request> = in_all.filter(|request| support.check(&request.intent.kind).is_ok()).collect();
-    Ok(selection.or_all(&all).to_vec())
+    let further = is_application(system).then(|| registry(system).parse_selection(OF_APPLICATIONS));
+    let further = further.transpose().map_err(failed)?.map(|further| further.or_all(&[]).to_vec());
+    let supported =
+        further.into_iter().flatten().filter(|request| support.check(&request.intent.kind).is_ok());
+    Ok(selection.or_all(&all).iter().cloned().chain(supported).collect())
 }
 
 /// Returns the faults that a system documents to tolerate and the cluster supports. Damage to data is never among them, because even a

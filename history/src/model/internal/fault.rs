@@ -1,6 +1,6 @@
 //! Faults of any kind: the basic ones, those that Tribunal got later, and those of the user.
 
-use crate::{FaultKind, NodeId};
+use crate::{FaultKind, Link, NodeId};
 use serde_json::{Map, Value as Json};
 use std::fmt;
 
@@ -131,7 +131,10 @@ impl fmt::Display for OpenFault {
         write!(f, " {}", nodes.join(" "))?;
 
         for (place, (name, value)) in self.parameters.iter().enumerate() {
-            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let links =
+                serde_json::from_value::<Vec<Link>>(value.clone()).ok().filter(|links| !links.is_empty());
+            let links = links.map(|links| Vec::from_iter(links.iter().map(Link::to_string)).join(" "));
+            let value = links.or(value.as_str().map(str::to_owned)).unwrap_or_else(|| value.to_string());
             write!(f, "{} {name} {value}", if place == 0 { ":" } else { "," })?;
         }
         Ok(())

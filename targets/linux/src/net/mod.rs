@@ -26,6 +26,7 @@ mod namespace;
 mod netlink;
 mod offload;
 mod probe;
+pub(crate) mod requests;
 mod routes;
 mod silence;
 mod table;
@@ -55,6 +56,7 @@ pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 #[doc(hidden)]
 pub mod internal {
     pub use super::isolated_process::replace_file;
+    pub use super::requests::{Filter, Hit, Protocol, Request, RequestTap, Rule, Tamperer, Tampering};
     pub use super::silence::Silence;
     pub use super::tcp_sockets::{TcpSocket, TcpSockets};
 }

@@ -3,6 +3,7 @@
 use crate::clock::{ClockChange, ClockShifts};
 use crate::disk::internal::{DiskModel, PowerCut};
 use crate::disk::{DiskCounters, DiskFaults};
+use crate::net::requests::{Hit, Rule};
 use crate::net::{FrameCounts, Impairment};
 use history::internal::{Access, CrashPoint, ServiceTraffic};
 use serde::{Deserialize, Serialize};
@@ -115,8 +116,13 @@ pub enum Request {
     TakePackets,
     /// Returns how long ago a node's data last reached the clients: [`Answer::Ago`].
     LastData,
-    /// Resets the connections of a node with the controller, or else with other nodes: [`Answer::Count`].
-    ResetConnections { host: Host, with_controller: bool },
+    /// Resets the connections of a node with these machines: [`Answer::Count`]. With `accepted_only`, it resets only those that the
+    /// node has accepted, at `port` if there is one.
+    ResetConnections { host: Host, others: Vec<Host>, accepted_only: bool, port: Option<u16> },
+    /// Begins a fault of requests or connections with this number.
+    Tamper(u64, Rule),
+    /// Returns what that fault has affected since the last such request, and with `true` ends it: [`Answer::Hits`].
+    TakeHits(u64, bool),
     /// Lets a directory be a disk that can lose data.
     Mount(Host, PathBuf),
     /// Makes everything on that disk durable, and follows this model from now on.
@@ -166,6 +172,8 @@ pub enum Answer {
     Thread(Option<PausedThread>),
     /// The traffic of each caller with each port.
     Services(Vec<ServiceTraffic>),
+    /// The requests or connections that a fault has affected.
+    Hits(Vec<Hit>),
     /// A number.
     Count(usize),
     /// What the power cut has destroyed.

@@ -1,50 +1,62 @@
-//! Resets the open TCP connections of nodes. The fault counts as installed if the kernel has destroyed at least one.
+//! Faults of whole TCP connections. A reset counts as installed if the kernel has destroyed at least one socket.
 
-use super::namespaces::{clients_of, network_of};
-use super::{Injector, Mechanism, PendingResult, at_once, conclusion, nothing_to_do};
+use super::namespaces::network_of;
+use super::tampering::{self, Scope};
+use super::{Injector, Mechanism, PendingResult, at_once, conclusion, requests};
 use crate::cluster_state::ClusterState;
 use crate::network::local_addresses;
 use crate::node::ProcessState;
-use crate::platform::{PORTS, Platform};
-use history::internal::{FaultResult, OpenFault};
+use crate::platform::PORTS;
+use history::internal::{End, FaultResult, OpenFault};
 use history::{NodeId, fact};
-use linux::net::internal::TcpSockets;
+use linux::net::internal::{Tampering, TcpSockets};
 use std::collections::BTreeSet;
 use std::error::Error;
-use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub const RESETS: Mechanism =
-    Mechanism { kind: "connection", check, inject, repair: |_| nothing_to_do("a reset needs no repair") };
+pub const CONNECTIONS: Mechanism = Mechanism {
+    kind: KIND,
+    check: tampering::check,
+    inject,
+    repair: |injector| requests::repair(injector, KIND),
+};
 
-fn check(platform: &dyn Platform) -> Result<(), String> {
-    // Elsewhere nothing proves that a socket is one of the node.
-    let has_own_networks = platform.is_local() && !platform.uses_proxies() || platform.is_simulated();
-    match has_own_networks {
-        true => Ok(()),
-        false => {
-            Err("it needs a network namespace for each node on this machine: use --on netns or docker"
-                .to_owned())
-        }
-    }
-}
+const KIND: &str = "connection";
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let of_clients = fault.variant.as_deref() == Some("reset-clients");
-    let others = if of_clients { "clients" } else { "other nodes" };
+    let reset = || reset_all(&injector.cluster, &fault).map(at_once);
+    let result = match fault.variant.as_deref() {
+        Some("refuse") => requests::begin(injector, &fault, Tampering::Refuse),
+        Some("stall") => requests::begin(injector, &fault, Tampering::Stall),
+        Some("half-open") => requests::begin(injector, &fault, Tampering::DropResets).and_then(|_| reset()),
+        _ => reset(),
+    };
+    result.unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
+}
+
+fn reset_all(cluster: &ClusterState, fault: &OpenFault) -> Result<FaultResult, Box<dyn Error>> {
+    let (scope, variant) = (Scope::of(cluster, fault)?, fault.variant.as_deref().unwrap_or_default());
+    let is_half_open = variant == "half-open";
+    let (others, is_other): (_, fn(&End) -> bool) = match variant {
+        "reset-clients" => ("clients", |end| *end == End::Clients),
+        _ if is_half_open || scope.is_narrowed => ("its callers", |_| true),
+        _ => ("other nodes", |end| *end != End::Clients),
+    };
 
     let (mut seen, mut idle, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
-    for node in fault.nodes {
-        match reset(&injector.cluster, node, of_clients) {
+    for (node, callers) in &scope.callers {
+        let (node, ends) = (*node, Vec::from_iter(callers.iter().copied().filter(is_other)));
+        match reset(cluster, &scope, (node, &ends), is_half_open || scope.is_narrowed) {
             Ok(None) => idle.push(format!("{node} is down")),
             Ok(Some(0)) => idle.push(format!("{node} has no connection with {others}")),
             Ok(Some(count)) => {
                 let (connections, were) =
                     if count == 1 { ("connection", "was") } else { ("connections", "were") };
+                let ended = if is_half_open { "forgotten" } else { "reset" };
                 seen.push(fact!(
                     "reset",
-                    "{node}: {count} {connections} with {others} {were} reset",
+                    "{node}: {count} {connections} with {others} {were} {ended}",
                     node,
                     count
                 ));
@@ -52,43 +64,50 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
             Err(why) => doubts.push(format!("{node}: {why}")),
         }
     }
-    at_once(if seen.is_empty() && doubts.is_empty() {
+    Ok(if seen.is_empty() && doubts.is_empty() {
         FaultResult::skipped(&idle)
     } else {
         conclusion(seen, doubts)
     })
 }
 
-/// Resets the connections of a node with the clients or with the other nodes. Returns their number; `None` if it is down.
-fn reset(cluster: &ClusterState, node: NodeId, of_clients: bool) -> Result<Option<usize>, Box<dyn Error>> {
+/// Resets the connections of a node with these ends: all, or only those that it has accepted. Returns their number; `None` if it is
+/// down.
+fn reset(
+    cluster: &ClusterState,
+    scope: &Scope,
+    (node, others): (NodeId, &[End]),
+    accepted_only: bool,
+) -> Result<Option<usize>, Box<dyn Error>> {
     if let Some(simulation) = cluster.hosts.simulation() {
         let runs = cluster.nodes.get(&node).is_some_and(|node| node.state(ProcessState::runs));
-        return Ok(runs.then(|| simulation.reset_connections(node, of_clients)).transpose()?);
+        return Ok(runs
+            .then(|| simulation.reset_connections(node, others, accepted_only.then_some(scope.port)))
+            .transpose()?);
     }
 
     let Some(network) = network_of(cluster, node)? else { return Ok(None) };
-    // Connections with anything else, such as a database of the user, are not ours to reset.
-    let addresses = match of_clients {
-        true => clients_of(&network)?.into_iter().map(IpAddr::from).collect(),
-        false => addresses_of_others(cluster, node)?,
-    };
+    let mut addresses: BTreeSet<IpAddr> = scope.addresses(others).into_iter().map(IpAddr::from).collect();
+    // A scope has no addresses of IPv6, whose resets are not dropped.
+    for other in others.iter().filter_map(|end| end.node()).filter(|_| !accepted_only) {
+        addresses.extend(
+            network_of(cluster, other)?
+                .map(|it| it.inside(local_addresses))
+                .transpose()?
+                .transpose()?
+                .unwrap_or_default(),
+        );
+    }
+
+    // The harness reads the status of the node over one port, and no fault affects that.
+    let ports = accepted_only.then(|| scope.ports(&network)).transpose()?;
+    let has_port = |port: u16| ports.as_ref().map_or(port != PORTS.control, |ports| ports.contains(&port));
 
     let (mut sockets, mut count) = (TcpSockets::of(&network)?, 0);
     for socket in sockets.all()? {
-        // The harness reads the status of the node over this port, and no fault affects that.
         let is_chosen =
-            socket.peer().is_some_and(|peer| addresses.contains(&peer)) && socket.port() != PORTS.control;
+            socket.peer().is_some_and(|peer| addresses.contains(&peer)) && has_port(socket.port());
         count += usize::from(is_chosen && sockets.destroy(&socket)?);
     }
     Ok(Some(count))
-}
-
-fn addresses_of_others(cluster: &ClusterState, node: NodeId) -> io::Result<BTreeSet<IpAddr>> {
-    let mut addresses = BTreeSet::new();
-    for other in cluster.nodes.keys().filter(|other| **other != node) {
-        if let Some(network) = network_of(cluster, *other)? {
-            addresses.extend(network.inside(local_addresses)??);
-        }
-    }
-    Ok(addresses)
 }

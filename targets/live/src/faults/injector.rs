@@ -6,6 +6,7 @@ use super::crash_points::CrashPoints;
 use super::data_corruption::DataCorruption;
 use super::disks::LossyDisks;
 use super::own::OwnFaults;
+use super::requests::RequestFaults;
 use super::resource_limits::ResourceLimits;
 use crate::cluster_state::ClusterState;
 use cluster::HarnessError;
@@ -26,6 +27,8 @@ pub struct Injector {
     pub resource_limits: ResourceLimits,
     /// The links of clients that are cut.
     pub client_links: Mutex<ClientLinks>,
+    /// The faults of requests and connections that are in force.
+    pub requests: RequestFaults,
     /// The system calls for which faults wait.
     pub crash_points: CrashPoints,
     /// The faults of the user that are not repaired yet.
@@ -45,6 +48,7 @@ impl Injector {
             data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
             resource_limits: ResourceLimits::new(control),
             client_links: Mutex::default(),
+            requests: RequestFaults::default(),
             crash_points: CrashPoints::default(),
             own_faults: Mutex::default(),
             pausing: Arc::default(),

@@ -16,8 +16,10 @@ mod members;
 mod namespaces;
 pub(crate) mod own;
 pub mod processes;
+mod requests;
 pub(crate) mod resource_limits;
 mod silence;
+mod tampering;
 pub(crate) mod thread_delays;
 mod thread_pauses;
 
@@ -49,7 +51,7 @@ pub struct Mechanism {
 }
 
 /// The mechanism for each such kind.
-pub const MECHANISMS: &[Mechanism] = &[connections::RESETS, thread_pauses::PAUSES];
+pub const MECHANISMS: &[Mechanism] = &[connections::CONNECTIONS, requests::REQUESTS, thread_pauses::PAUSES];
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.

@@ -260,6 +260,10 @@ pub struct CheckSection {
     pub partition_by: Option<String>,
     /// A pattern that no line of a log may match.
     pub log: Option<String>,
+    /// A pattern of the lines by which the log of a node shows that it works.
+    pub progress: Option<String>,
+    /// The role whose nodes must show that; `None` for all nodes.
+    pub role: Option<String>,
     /// Whether the rule is that no assertion of a process fails.
     #[serde(default)]
     pub assertions: bool,

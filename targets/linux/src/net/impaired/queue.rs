@@ -27,7 +27,7 @@ pub struct Packet {
     /// The kernel's id of the waiting packet; `None` for a duplicate, which this process sends itself.
     waits: Option<u32>,
     bytes: Vec<u8>,
-    corrupted: bool,
+    is_changed: bool,
 }
 
 /// `linux/netfilter/nfnetlink_queue.h`
@@ -75,7 +75,8 @@ impl Queue {
                 Ok(()) => return Ok(Queue { socket, injector, number }),
                 Err(refused) => why = refused,
             }
-            if why.source.raw_os_error() != Some(libc::EBUSY) {
+            // A queue of another socket gives `EPERM`.
+            if !matches!(why.source.raw_os_error(), Some(libc::EBUSY | libc::EPERM)) {
                 break;
             }
         }
@@ -95,9 +96,17 @@ impl Queue {
             let attributes = answer.body.get(FIXED..)?;
             let waits = u32::from_be_bytes(*attribute(attributes, PACKET_HEADER)?.first_chunk()?);
             let bytes = attribute(attributes, PAYLOAD).unwrap_or_default().to_vec();
-            Some(Packet { queue: Arc::clone(self), waits: Some(waits), bytes, corrupted: false })
+            Some(Packet { queue: Arc::clone(self), waits: Some(waits), bytes, is_changed: false })
         });
         packet.map_or_else(|| self.next(buffer), |packet| Ok(Some(packet)))
+    }
+
+    /// Sends an IP packet from the queue's network namespace, whatever sender it names.
+    ///
+    /// # Errors
+    /// If it cannot be sent.
+    pub(crate) fn send(&self, packet: &[u8]) -> io::Result<()> {
+        self.injector.inject(packet)
     }
 
     /// Sends the verdict on a packet, and its new content if that has changed.
@@ -144,6 +153,15 @@ impl Packet {
         }
     }
 
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// Gives the packet other bytes, with their own headers.
+    pub(crate) fn replace(&mut self, bytes: Vec<u8>) {
+        (self.bytes, self.is_changed) = (bytes, true);
+    }
+
     /// Delivers the packet: the kernel accepts it. A duplicate is sent again.
     ///
     /// # Errors
@@ -151,7 +169,7 @@ impl Packet {
     pub fn deliver(mut self) -> io::Result<()> {
         match self.waits.take() {
             Some(waits) => {
-                let changed = self.corrupted.then_some(&self.bytes[..]);
+                let changed = self.is_changed.then_some(&self.bytes[..]);
                 self.queue.decide(waits, ACCEPT, changed)
             }
             None => self.queue.injector.inject(&self.bytes),
@@ -173,7 +191,7 @@ impl Frame for Packet {
         self.bytes.len()
     }
 
-    /// The network header is not corrupted: without it the packet would not arrive here.
+    /// The network header is not is_changed: without it the packet would not arrive here.
     fn header_length(&self) -> usize {
         match self.bytes.first() {
             Some(first) if first >> 4 == 4 => usize::from(first & 0xf) * 4,
@@ -182,7 +200,7 @@ impl Frame for Packet {
     }
 
     fn flip(&mut self, byte: usize, bits: u8) {
-        self.corrupted = true;
+        self.is_changed = true;
         if let Some(byte) = self.bytes.get_mut(byte) {
             *byte ^= bits;
         }
@@ -190,6 +208,6 @@ impl Frame for Packet {
 
     fn copy(&self) -> Packet {
         let (queue, bytes) = (Arc::clone(&self.queue), self.bytes.clone());
-        Packet { queue, waits: None, bytes, corrupted: self.corrupted }
+        Packet { queue, waits: None, bytes, is_changed: self.is_changed }
     }
 }

@@ -11,14 +11,15 @@ use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform, Simulation};
 use cluster::{Framing, HarnessError, NodeCommand, NodeConfig, SentMessage};
 use control::SimulatedControl;
-use history::internal::{CrashPoint, ServiceTraffic};
+use history::internal::{CrashPoint, End, ServiceTraffic};
 use history::{FaultKind, NodeId, Rng, Time};
+use linux::net::internal::{Hit, Rule};
 use linux::virtual_time::internal::{Answer, PausedThread, Reached, Request, TracedPacket, address_of};
-use network::SimulatedNetwork;
+use network::{SimulatedNetwork, host_of};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus};
@@ -145,11 +146,31 @@ impl Hosts for Machines {
 }
 
 impl Simulation for Machines {
-    fn reset_connections(&self, node: NodeId, of_clients: bool) -> Result<usize, String> {
-        match (Request::ResetConnections { host: node.0, with_controller: of_clients }).send()? {
+    fn reset_connections(
+        &self,
+        node: NodeId,
+        others: &[End],
+        accepted_at: Option<Option<u16>>,
+    ) -> Result<usize, String> {
+        let (others, accepted_only) = (others.iter().copied().map(host_of).collect(), accepted_at.is_some());
+        match (Request::ResetConnections { host: node.0, others, accepted_only, port: accepted_at.flatten() })
+            .send()?
+        {
             Answer::Count(count) => Ok(count),
             other => Err(unexpected(&other)),
         }
+    }
+
+    fn address(&self, end: End) -> Ipv4Addr {
+        address_of(host_of(end))
+    }
+
+    fn tamper(&self, number: u64, rule: Rule) -> Result<(), String> {
+        Request::Tamper(number, rule).send().map(drop)
+    }
+
+    fn take_hits(&self, number: u64, ends: bool) -> Vec<Hit> {
+        if let Ok(Answer::Hits(hits)) = Request::TakeHits(number, ends).send() { hits } else { Vec::new() }
     }
 
     fn delay_threads(&self, time: Duration) -> Result<(), String> {

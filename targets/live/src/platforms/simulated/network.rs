@@ -4,6 +4,7 @@ use super::unexpected;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use history::Link;
+use history::internal::End;
 use linux::virtual_time::internal::{Answer, CONTROLLER, Host, LinkFaults, Request};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -13,9 +14,14 @@ pub struct SimulatedNetwork {
     conditions: Mutex<BTreeMap<Link, LinkCondition>>,
 }
 
+/// Returns the machine of a node, or of the clients.
+pub fn host_of(end: End) -> Host {
+    end.node().map_or(CONTROLLER, |node| node.0)
+}
+
 /// Returns the machines at the ends of a link.
 fn hosts(link: &Link) -> (Host, Host) {
-    link.ends().map(|end| end.node().map_or(CONTROLLER, |node| node.0)).into()
+    link.ends().map(host_of).into()
 }
 
 impl Network for SimulatedNetwork {

@@ -4,6 +4,7 @@ use super::super::network::Network;
 use super::crash_points::CrashPoints;
 use super::files::Files;
 use crate::disk::internal::Mirror;
+use crate::net::requests::Tamperer;
 use crate::virtual_time::requests::{Answer, Host, Request};
 use history::Rng;
 use std::cell::RefCell;
@@ -60,8 +61,20 @@ impl Shared {
                 let count = network.traced.len().min(PACKETS_PER_ANSWER);
                 Answer::Packets(network.now, network.traced.drain(..count).collect())
             }
-            Request::ResetConnections { host, with_controller } => {
-                Answer::Count(network.reset_connections(host, with_controller))
+            Request::ResetConnections { host, others, accepted_only, port } => {
+                Answer::Count(network.reset_connections(host, &others, accepted_only.then_some(port)))
+            }
+            Request::Tamper(number, rule) => {
+                network.tamperers.insert(number, Tamperer::new(rule));
+                Answer::Done
+            }
+            Request::TakeHits(number, ends) => {
+                let hits = network.tamperers.get_mut(&number).map(Tamperer::take_hits);
+                if ends {
+                    network.tamperers.remove(&number);
+                    network.release(None);
+                }
+                Answer::Hits(hits.unwrap_or_default())
             }
 
             Request::SetDiskModel(host, model) => {

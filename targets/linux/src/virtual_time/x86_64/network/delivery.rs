@@ -21,9 +21,12 @@ impl Network {
     pub fn deliver(&mut self) {
         while let Some(first) = self.events.first_entry().filter(|first| first.key().0 <= self.now) {
             match first.remove_entry() {
-                (_, Event::Arrival(packet)) if self.online.contains(&packet.hosts.1) => self.arrive(packet),
+                (_, Event::Arrival(packet)) if self.online.contains(&packet.hosts.1) => {
+                    self.tamper(packet, true).into_iter().for_each(|packet| self.arrive(packet));
+                }
                 (_, Event::Arrival(_)) => {}
                 ((time, _), Event::Timer(id)) => self.expire(id, time),
+                (_, Event::Release(id)) => self.release(Some(id)),
             }
         }
     }

@@ -7,6 +7,7 @@ mod delivery;
 mod links;
 mod operations;
 mod socket;
+mod tampering;
 mod tcp;
 mod trace;
 
@@ -16,6 +17,7 @@ use super::channel::Channel;
 use super::streams::Epoll;
 use super::thread::NEVER;
 use crate::net::FrameCounts;
+use crate::net::requests::Tamperer;
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use history::Rng;
 use history::internal::ServiceTraffic;
@@ -40,6 +42,9 @@ pub struct Network {
     pub services: BTreeMap<(Host, Host, u16), ServiceTraffic>,
     /// When data of a node last reached the clients.
     pub last_data: Option<u64>,
+    /// The faults of requests and connections by their numbers, and the packets that they delay.
+    pub tamperers: BTreeMap<u64, Tamperer>,
+    held: Vec<Packet>,
     sockets: BTreeMap<SocketId, Socket>,
     last_id: SocketId,
     by_inode: BTreeMap<u64, SocketId>,
@@ -67,6 +72,8 @@ pub struct Network {
 enum Event {
     Arrival(Packet),
     Timer(SocketId),
+    /// The delay of the reply to this caller ends.
+    Release(SocketId),
 }
 
 #[derive(Debug, Clone)]
@@ -97,6 +104,8 @@ impl Network {
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
             services: BTreeMap::new(),
+            tamperers: BTreeMap::new(),
+            held: Vec::new(),
             sockets: BTreeMap::new(),
             last_id: 0,
             by_inode: BTreeMap::new(),
@@ -139,12 +148,24 @@ impl Network {
         self.links.counts(ends)
     }
 
-    /// Resets the connections of a machine with the controller, or else with other nodes. Returns their number.
-    pub fn reset_connections(&mut self, host: Host, with_controller: bool) -> usize {
+    /// Resets the connections of a machine with these others: all, or those that it has accepted, at any port or at one. Returns their
+    /// number.
+    pub fn reset_connections(
+        &mut self,
+        host: Host,
+        others: &[Host],
+        accepted_at: Option<Option<u16>>,
+    ) -> usize {
         let is_chosen = |socket: &Socket| {
-            let is_open = matches!(&socket.role, Role::Stream(stream) if stream.connection.is_open());
-            let other = self.other_machine(socket).filter(|_| is_open && socket.host == host);
-            other.is_some_and(|other| (other == CONTROLLER) == with_controller)
+            let Role::Stream(stream) = &socket.role else { return false };
+            let is_accepted = self.get(stream.caller).is_none_or(|caller| !std::ptr::eq(caller, socket));
+            let has_port =
+                |port: Option<u16>| port.is_none_or(|port| socket.local.is_some_and(|it| it.port() == port));
+
+            let other =
+                self.other_machine(socket).filter(|_| stream.connection.is_open() && socket.host == host);
+            other.is_some_and(|other| others.contains(&other))
+                && accepted_at.is_none_or(|port| is_accepted && has_port(port))
         };
         let chosen = self.sockets_where(is_chosen);
 
@@ -257,11 +278,17 @@ impl Network {
     /// Sends a packet from a socket of this machine.
     fn send(&mut self, host: Host, from: SocketAddr, to: SocketAddr, body: Body) {
         let Ok(receiver) = operations::route(host, to.ip()) else { return };
-        let size = match &body {
+        let packet = self.tamper(Packet { hosts: (host, receiver), from, to, body }, false);
+        packet.into_iter().for_each(|packet| self.carry(packet));
+    }
+
+    /// Puts a packet on its link.
+    fn carry(&mut self, packet: Packet) {
+        let Packet { hosts: (host, receiver), from, to, .. } = packet;
+        let size = match &packet.body {
             Body::Datagram(bytes) | Body::Segment { segment: Segment::Data { bytes, .. }, .. } => bytes.len(),
             _ => 0,
         };
-        let packet = Packet { hosts: (host, receiver), from, to, body };
 
         let is_control = host == CONTROLLER && to.port() == self.control_port
             || receiver == CONTROLLER && from.port() == self.control_port;

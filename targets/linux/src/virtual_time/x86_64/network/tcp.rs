@@ -249,6 +249,11 @@ impl Connection {
         Ok(())
     }
 
+    /// Returns the offset of the next byte that it expects.
+    pub fn received(&self) -> u64 {
+        self.next
+    }
+
     fn take_data(&mut self, offset: u64, bytes: Vec<u8>, is_last: bool) {
         if self.early.get(&offset).is_none_or(|(known, _)| known.len() <= bytes.len()) {
             self.early.insert(offset, (bytes, is_last));

@@ -1,0 +1,194 @@
+//! Faults of single requests and of connections, `tribunal steps`, checks of progress, and faults from inside a test.
+
+use crate::test_program::{ProgramResult, latest_digest, tribunal};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use tempfile::TempDir;
+
+const BINDINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/bindings");
+
+/// A directory with the bank and its runs.
+struct Bank(TempDir);
+
+impl Bank {
+    fn new() -> Bank {
+        let bank = Bank(TempDir::new().expect("there is a temporary directory"));
+        for name in ["bank.py", "bank.toml", "test_fixture.py"] {
+            let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/requests").join(name);
+            fs::copy(original, bank.0.path().join(name)).expect("the directory is ours");
+        }
+        bank
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = tribunal(&Vec::from_iter(line.split_whitespace()), &self.0.path().join("store"));
+        command.current_dir(&self.0);
+        command
+    }
+
+    #[track_caller]
+    fn expect(&self, code: i32, command: &mut Command, text: &str) -> ProgramResult {
+        let ended = ProgramResult::of(command.output().expect("the program starts"));
+        assert!(
+            ended.code == Some(code) && ended.transcript().contains(text),
+            "{command:?}: {}",
+            ended.transcript()
+        );
+        ended
+    }
+
+    fn latest(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join("store/latest").join(name)).expect("the run has this file")
+    }
+}
+
+/// Injects each fault of requests once. The front must see the same on every target.
+fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
+    let cases = [
+        ("lose", "ConnectionResetError", 1),
+        ("status=429", "429", 1),
+        ("lose-reply", "ConnectionResetError", 2),
+        ("cut-reply", "IncompleteRead", 2),
+        ("delay-reply=500ms", "late", 1),
+        ("twice", "200", 2),
+    ];
+    let faults = cases.map(|(variant, ..)| {
+        format!("request:{variant}:front/ledger:method=post:path=/charges/*:lasting=1s")
+    });
+    let line = format!(
+        "test bank.toml --on {target} --seed 1 --time-limit 10s --rate 10 --concurrency 2 --nemesis-interval 1s --nemesis {}",
+        faults.join(",")
+    );
+    bank.expect(0, &mut bank.command(&line), "VALID under request");
+
+    let (history, front, ledger) =
+        (bank.latest("history.jsonl"), bank.latest("nodes/n2/node.log"), bank.latest("nodes/n1/node.log"));
+    for (variant, outcome, deliveries) in cases {
+        let name = format!("\"variant\":\"{}\"", variant.split('=').next().unwrap_or_default());
+        let result = history.lines().find(|line| line.contains(&name) && line.contains("\"installed\""));
+        let words = result
+            .and_then(|line| line.split_once(" → ledger:7000: "))
+            .map(|(_, words)| words)
+            .expect(variant);
+        let path = words
+            .split([' ', '"'])
+            .find(|word| word.starts_with("/charges/"))
+            .expect("the evidence names the request");
+
+        let first = front.lines().find_map(|line| line.strip_prefix(&format!("front POST {path} ")));
+        let charged = ledger.lines().filter(|line| *line == format!("charged {path}")).count();
+        // A busy machine can make any reply late.
+        assert!(
+            first == Some(outcome) || first == Some("late") && variant == "twice",
+            "{variant} on {target}: {first:?}"
+        );
+        assert_eq!(charged, deliveries, "{variant} on {target}");
+    }
+}
+
+#[test]
+#[ignore = "real: needs root, Python and curl"]
+fn each_fault_of_requests_does_what_it_says_on_the_kernel() {
+    each_fault_does_what_it_says(&Bank::new(), "netns");
+}
+
+#[test]
+#[ignore = "real: needs Python, curl and namespaces"]
+fn each_fault_of_requests_does_the_same_in_the_simulator_and_repeats_exactly() {
+    let bank = Bank::new();
+    each_fault_does_what_it_says(&bank, "sim");
+    let digest = latest_digest(&bank.0.path().join("store"));
+    bank.expect(0, &mut bank.command("replay store/latest"), "the same, event for event");
+    assert_eq!(digest, latest_digest(&bank.0.path().join("store")));
+}
+
+#[test]
+#[ignore = "real: needs root, Python and curl"]
+fn faults_of_connections_reach_only_their_links() {
+    let bank = Bank::new();
+    for target in ["netns", "sim"] {
+        let faults = ["refuse:front/ledger", "stall:front/ledger:port=7000", "half-open:worker/ledger"];
+        let faults = faults.map(|fault| format!("connection:{fault}:lasting=1500ms")).join(",");
+        let line = format!(
+            "test bank.toml --on {target} --seed 1 --time-limit 8s --rate 10 --concurrency 2 --nemesis {faults}"
+        );
+        bank.expect(0, &mut bank.command(&line), "VALID");
+
+        let (front, worker) = (bank.latest("nodes/n2/node.log"), bank.latest("nodes/n3/node.log"));
+        assert!(
+            front.contains("ConnectionRefusedError") && front.contains("TimeoutError"),
+            "{target}: {front}"
+        );
+        assert!(worker.contains("TimeoutError") && !worker.contains("Refused"), "{target}: {worker}");
+    }
+}
+
+#[test]
+#[ignore = "real: needs Python, curl and namespaces"]
+fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
+    let (bank, line) =
+        (Bank::new(), "test bank.toml --on sim --seed 1 --time-limit 12s --rate 10 --concurrency 2");
+    bank.expect(0, &mut bank.command(line), "each node worked within");
+    bank.expect(
+        1,
+        &mut bank.command(&format!("{line} --set bug=charges-again")),
+        "nothing is charged twice\n",
+    );
+
+    let stuck = format!("{line} --set worker=gives-up --nemesis connection:reset:worker/ledger");
+    bank.expect(1, &mut bank.command(&stuck), "worker is running, but has stopped working");
+    bank.expect(1, &mut bank.command("check store/latest"), "the worker comes back");
+    bank.expect(
+        2,
+        &mut bank
+            .command(&stuck.replace("gives-up", "no-work").replace("connection:reset:worker/ledger", "none")),
+        "has ever matched",
+    );
+}
+
+#[test]
+#[ignore = "real: needs root, Python and curl"]
+fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
+    let bank = Bank::new();
+    let mut command = bank.command("steps bank.toml --on netns --set bug=charges-again --set worker=no-work --nemesis request:lose,request:lose-reply");
+    command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/$$"]);
+    let ended = bank.expect(1, &mut command, "2 requests between nodes; 4 runs");
+
+    let broken = Vec::from_iter(ended.out.lines().filter(|line| line.contains("BREAKS")));
+    let is_charge = |line: &&str| {
+        line.starts_with("front → ledger: POST /charges/")
+            && line.ends_with("lose-reply  BREAKS: nothing is charged twice")
+    };
+    assert!(
+        matches!(&broken[..], [line] if is_charge(line)) && ended.out.matches("  holds").count() == 3,
+        "{}",
+        ended.transcript()
+    );
+}
+
+#[test]
+#[ignore = "real: needs root, Python, pytest and curl"]
+fn the_faults_of_a_test_in_python_end_with_it() {
+    let bank = Bank::new();
+    let mut command =
+        bank.command("up bank.toml --on netns -- pytest -q -p tribunal -p no:cacheprovider test_fixture.py");
+    bank.expect(
+        0,
+        command.env("PYTHONPATH", format!("{BINDINGS}/python")).env("PYTHONDONTWRITEBYTECODE", "1"),
+        "4 passed",
+    );
+}
+
+#[test]
+#[ignore = "soak: compiles programs in Go and Java"]
+fn soak_the_examples_for_go_and_java_inject_and_repair_a_fault() {
+    let bank = Bank::new();
+    let mut command = bank.command("up bank.toml --on netns -- sh -ec");
+    let classes = bank.0.path().display();
+    command.arg(format!(
+        "cd {BINDINGS}/go; go test -count=1 .; cd ../junit; export CLASSPATH=/usr/share/java/junit4.jar:{classes}; \
+         javac -d {classes} *.java; java org.junit.runner.JUnitCore LedgerTest"
+    ));
+    bank.expect(0, command.env("GOTOOLCHAIN", "local").env("GOPROXY", "off"), "OK (1 test)");
+}

@@ -1,0 +1,150 @@
+//! Faults of single requests, and of whole connections. Their nodes are the servers.
+
+use crate::Selector;
+use crate::description::{Draw, Effect, FaultType, Variant};
+use crate::intent::Intent;
+use crate::parameters::{Parameter, Unit};
+use history::Rng;
+use history::internal::End;
+use std::collections::BTreeSet;
+
+pub const CONNECTION: FaultType = FaultType {
+    variants: &[
+        Variant::new("reset", "connections with other nodes are reset"),
+        Variant::new("reset-clients", "connections with clients are reset"),
+        Variant::new("refuse", "new connections are refused, while open ones go on"),
+        Variant::new("stall", "connections are opened, but carry no data"),
+        Variant::new("half-open", "the server forgets its connections, and its callers learn nothing"),
+    ],
+    parameters: &[LINKS.of(OF_CONNECTIONS), PORT.of(OF_CONNECTIONS)],
+    check: check_links,
+    draw: draw_connection,
+    ..FaultType::new(
+        "connection",
+        Effect::Network,
+        "TCP connections are reset, refused or stalled; not in `all`",
+    )
+};
+
+pub const REQUEST: FaultType = FaultType {
+    variants: &[
+        Variant::new("lose-reply", "the request arrives, and the connection is reset instead of the reply"),
+        Variant::new("delay-reply", "the request arrives, and the reply is late").with(&DELAY),
+        Variant::new("cut-reply", "the request arrives, and the connection ends within the reply"),
+        Variant::new("lose", "the connection is reset before the request arrives"),
+        // These need HTTP, and a service need not tolerate a second delivery.
+        Variant::new("status", "an HTTP request is answered with this status, and does not arrive")
+            .with(&CODE)
+            .not_in_swarms(),
+        Variant::new("twice", "an HTTP request arrives twice").not_in_swarms(),
+        Variant::new("list", "nothing; the evidence lists the requests").not_in_swarms(),
+    ],
+    parameters: &[LINKS, PORT, METHOD, PATH, COMMAND, WRITES, BYTES, NTH, TIMES, SHARE, SEED, DELAY, CODE],
+    check,
+    draw,
+    ..FaultType::new(
+        "request",
+        Effect::Network,
+        "single requests or their replies are lost, late or repeated; not in `all`",
+    )
+};
+
+const OF_CONNECTIONS: &[&str] = &["", "reset", "reset-clients", "refuse", "stall", "half-open"];
+const ALL: &[&str] = &["", "lose-reply", "delay-reply", "cut-reply", "lose", "status", "twice", "list"];
+/// The variants that hit only some of the requests.
+const CHOOSING: &[&str] = ALL.split_at(ALL.len() - 1).0;
+
+const LINKS: Parameter =
+    Parameter::new("links", Unit::Links, "the callers and the servers; by default all").of(ALL);
+const PORT: Parameter =
+    Parameter::new("port", Unit::Count, "the port of the server").within(1, 65_535).of(ALL);
+const METHOD: Parameter = Parameter::new("method", Unit::Text, "the method of HTTP").of(ALL);
+const PATH: Parameter =
+    Parameter::new("path", Unit::Text, "the path of HTTP, in which * is any text").of(ALL);
+const COMMAND: Parameter = Parameter::new("command", Unit::Text, "the command of SQL or Redis").of(ALL);
+const WRITES: Parameter =
+    Parameter::new("writes", Unit::Flag, "only requests that may change something").of(ALL);
+const BYTES: Parameter =
+    Parameter::new("bytes", Unit::Count, "only after so many bytes of the caller on a connection").of(ALL);
+const NTH: Parameter = Parameter::new("nth", Unit::Count, "the first such request that is hit")
+    .within(1, 1_000_000)
+    .of(CHOOSING);
+const TIMES: Parameter =
+    Parameter::new("times", Unit::Count, "how many are hit; one unless there is a share")
+        .within(1, 1_000_000)
+        .of(CHOOSING);
+const SHARE: Parameter =
+    Parameter::new("share", Unit::Permille, "the share of them that are hit, spread evenly over their kinds")
+        .within(1, 1000)
+        .of(CHOOSING);
+const SEED: Parameter =
+    Parameter::new("seed", Unit::Count, "what chooses them and their delays; by default drawn").of(CHOOSING);
+const DELAY: Parameter =
+    Parameter::new("delay", Unit::Milliseconds, "how late the reply is; by default 0.45 to 3.3 s")
+        .within(1, 3_600_000)
+        .of(&["delay-reply"]);
+const CODE: Parameter =
+    Parameter::new("code", Unit::Count, "the status; by default 503").within(200, 599).of(&["status"]);
+
+/// The share of requests in thousandths that a later fault of a plan hits. One request would rarely be an important one.
+const USUAL_SHARE: i64 = 200;
+
+fn check_links(intent: &Intent) -> Result<(), String> {
+    let has_server = |(from, to): &(End, End)| from != to && *to != End::Clients;
+    match intent.parameters.links().is_none_or(|links| links.iter().any(has_server)) {
+        true => Ok(()),
+        false => Err("the links name no server: write the callers first, as in links=clients/n1".to_owned()),
+    }
+}
+
+fn check(intent: &Intent) -> Result<(), String> {
+    let has = |parameter| intent.parameters.get(parameter).is_some();
+    let needs_http = has(&METHOD) || has(&PATH) || ["status", "twice"].contains(&intent.variant_name());
+    if needs_http && has(&COMMAND) {
+        return Err(
+            "`command` is for SQL and Redis, and the rest of this fault is for HTTP; use `method`".to_owned()
+        );
+    }
+    if intent.parameters.text(&PATH).is_some_and(|path| !path.starts_with(['/', '*']) || path.contains('?')) {
+        return Err("a path begins with / and has no query, as in path=/orders/*".to_owned());
+    }
+    check_links(intent)
+}
+
+/// Takes the given variant, or else the first for a sure fault and one of those for swarms for another. Its nodes are the given ones,
+/// or else the servers of the links, or else `usual`.
+fn draw_variant(draw: &Draw<'_>, usual: Selector, rng: &mut Rng) -> Intent {
+    let all = Vec::from_iter(draw.given.description.variants.iter().filter(|variant| variant.is_in_swarms));
+    let open = || if draw.is_sure { all.first() } else { rng.pick(&all) }.copied();
+    let variant = draw.given.variant.or_else(open).map_or("", |variant| variant.name);
+
+    let servers =
+        |links: &BTreeSet<(End, End)>| BTreeSet::from_iter(links.iter().filter_map(|(_, to)| to.node()));
+    let of = match draw.given.parameters.links() {
+        _ if !draw.is_open => draw.of.clone(),
+        Some(links) => Selector::These(Vec::from_iter(servers(links))),
+        None => usual,
+    };
+    Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant).of(of) }
+}
+
+fn draw_connection(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
+    let has_port = draw.given.parameters.get(&PORT).is_some();
+    draw_variant(draw, if has_port { Selector::All } else { draw.of.clone() }, rng)
+}
+
+fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
+    // A random node might be one that gets no requests.
+    let mut intent = draw_variant(draw, Selector::All, rng);
+    let lacks = |intent: &Intent, parameter| intent.parameters.get(parameter).is_none();
+
+    let is_count_open = [&NTH, &TIMES, &SHARE].into_iter().all(|parameter| lacks(&intent, parameter));
+    if is_count_open && !draw.is_sure && intent.variant_name() != "list" {
+        intent = intent.with(&SHARE, USUAL_SHARE);
+    }
+    let draws_delay = intent.variant_name() == "delay-reply" && lacks(&intent, &DELAY);
+    if (draws_delay || !lacks(&intent, &SHARE)) && lacks(&intent, &SEED) {
+        intent = intent.with(&SEED, rng.below(10_000) as i64);
+    }
+    intent
+}

@@ -1,0 +1,111 @@
+//! What a fault does to which requests.
+
+use super::protocols::{Protocol, Request};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+/// What happens to a request, or to a whole connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Tampering {
+    /// Nothing: the request is only listed.
+    List,
+    /// The connection is reset before the request arrives.
+    LoseRequest,
+    /// The caller gets this status of HTTP, and the request does not arrive.
+    Status(u16),
+    /// The HTTP request is copied, so that it can be sent again.
+    Copy,
+    /// The connection is reset when the reply begins.
+    LoseReply,
+    /// The connection ends in the middle of the reply's first segment.
+    CutReply,
+    /// The reply arrives so much later, or by a time that is drawn for it.
+    DelayReply(Option<Duration>),
+    /// New connections are refused.
+    Refuse,
+    /// Connections are opened, but carry no data.
+    Stall,
+    /// The resets of the server are dropped.
+    DropResets,
+}
+
+/// The requests that a rule applies to. The default has all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Filter {
+    /// The method of HTTP.
+    pub method: Option<String>,
+    /// The path of HTTP, in which `*` stands for any text.
+    pub path: Option<String>,
+    /// The command of SQL or Redis.
+    pub command: Option<String>,
+    /// Whether the request must be one that may change something.
+    pub only_writes: bool,
+    /// How many bytes the caller must have sent on the connection since the fault began, with this request.
+    pub after_bytes: u64,
+}
+
+/// A fault of requests or connections.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rule {
+    /// What happens.
+    pub tampering: Tampering,
+    /// The addresses of callers, each with that of a server.
+    pub flows: BTreeSet<(Ipv4Addr, Ipv4Addr)>,
+    /// The port of the servers; `None` for any.
+    pub port: Option<u16>,
+    /// Which of their requests count.
+    pub filter: Filter,
+    /// The first of these that is hit, counted from 1.
+    pub nth: u32,
+    /// The share of those from then on that are hit, in thousandths, and the seed that chooses them.
+    pub share: (u16, u64),
+    /// How many are hit at most.
+    pub times: u32,
+}
+
+impl Rule {
+    /// Returns whether a request counts. `sent` is how many bytes its connection has carried with it.
+    pub(super) fn accepts(&self, request: &Request, sent: u64) -> bool {
+        let Filter { method, path, command, only_writes, after_bytes } = &self.filter;
+        let is_http = request.protocol == Protocol::Http;
+        let needs_http = method.is_some()
+            || path.is_some()
+            || matches!(self.tampering, Tampering::Status(_) | Tampering::Copy);
+
+        let has_verb =
+            [method, command].into_iter().flatten().all(|verb| verb.eq_ignore_ascii_case(&request.verb));
+        let has_path = path.as_ref().is_none_or(|path| matches_pattern(path, &request.subject));
+        let has_protocol = if is_http { command.is_none() } else { !needs_http };
+        has_protocol && has_verb && has_path && (request.is_write() || !only_writes) && sent > *after_bytes
+    }
+}
+
+/// Returns whether a text is a pattern with any text in place of each `*`.
+fn matches_pattern(pattern: &str, text: &str) -> bool {
+    let parts: Vec<&str> = pattern.split('*').collect();
+    let [first, middle @ .., last] = &parts[..] else { return pattern == text };
+
+    let between = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    between
+        .and_then(|text| middle.iter().try_fold(text, |text, part| Some(text.split_once(part)?.1)))
+        .is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_star_stands_for_any_text() {
+        for (pattern, fitting, other) in [
+            ("/a", "/a", "/a/"),
+            ("/a*", "/a", "/b/a"),
+            ("/*/pay", "/x/7/pay", "/pay"),
+            ("*/b/*/d", "a/b/c/d", "a/b/d"),
+        ] {
+            assert!(matches_pattern(pattern, fitting) && !matches_pattern(pattern, other), "{pattern}");
+        }
+    }
+}

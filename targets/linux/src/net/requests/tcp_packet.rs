@@ -1,0 +1,104 @@
+//! Reads and writes TCP segments in IPv4 packets (RFC 791, RFC 9293).
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+pub const FIN: u8 = 0x01;
+pub const SYN: u8 = 0x02;
+pub const RST: u8 = 0x04;
+pub const ACK: u8 = 0x10;
+
+/// The length of each of the two headers without options.
+const HEADER: usize = 20;
+const TCP: u8 = 6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TcpPacket<'p> {
+    pub from: SocketAddrV4,
+    pub to: SocketAddrV4,
+    pub sequence: u32,
+    pub acknowledged: u32,
+    pub flags: u8,
+    pub data: &'p [u8],
+}
+
+impl<'p> TcpPacket<'p> {
+    /// Returns `None` for any other packet.
+    pub fn parse(packet: &'p [u8]) -> Option<TcpPacket<'p>> {
+        let ip: &[u8; HEADER] =
+            packet.first_chunk().filter(|ip: &&[u8; HEADER]| ip[0] >> 4 == 4 && ip[9] == TCP)?;
+        let segment =
+            packet.get(4 * usize::from(ip[0] & 0xf)..usize::from(u16::from_be_bytes([ip[2], ip[3]])))?;
+        let tcp: &[u8; HEADER] = segment.first_chunk()?;
+
+        let word = |bytes: &[u8; HEADER], at: usize| {
+            u32::from_be_bytes(std::array::from_fn(|place| bytes[at + place]))
+        };
+        let end = |address, port| {
+            SocketAddrV4::new(Ipv4Addr::from(word(ip, address)), (word(tcp, port) >> 16) as u16)
+        };
+        Some(TcpPacket {
+            from: end(12, 0),
+            to: end(16, 2),
+            sequence: word(tcp, 4),
+            acknowledged: word(tcp, 8),
+            flags: tcp[13],
+            data: segment.get(4 * usize::from(tcp[12] >> 4)..)?,
+        })
+    }
+
+    /// Returns a packet that its receiver could have sent in response.
+    pub fn response<'d>(&self, flags: u8, data: &'d [u8]) -> TcpPacket<'d> {
+        let length = self.data.len() as u32 + u32::from(self.flags & (SYN | FIN) != 0);
+        let (sequence, acknowledged) = (self.acknowledged, self.sequence.wrapping_add(length));
+        TcpPacket { from: self.to, to: self.from, sequence, acknowledged, flags, data }
+    }
+
+    /// Returns its bytes, with no options and the largest window.
+    pub fn to_bytes(self) -> Vec<u8> {
+        let (length, addresses) =
+            (HEADER + self.data.len(), [self.from.ip().octets(), self.to.ip().octets()].concat());
+        let mut ip = [
+            &[0x45, 0][..],
+            &((HEADER + length) as u16).to_be_bytes(),
+            &[0, 0, 0x40, 0, 64, TCP, 0, 0],
+            &addresses,
+        ]
+        .concat();
+        let sum = checksum(&ip);
+        ip[10..12].copy_from_slice(&sum);
+
+        let ports = [self.from.port().to_be_bytes(), self.to.port().to_be_bytes()].concat();
+        let numbers = [self.sequence.to_be_bytes(), self.acknowledged.to_be_bytes()].concat();
+        let mut tcp =
+            [&ports[..], &numbers, &[5 << 4, self.flags, 0xff, 0xff, 0, 0, 0, 0], self.data].concat();
+        let sum = checksum(&[&addresses[..], &[0, TCP], &(length as u16).to_be_bytes(), &tcp].concat());
+        tcp[16..18].copy_from_slice(&sum);
+
+        [ip, tcp].concat()
+    }
+}
+
+/// Returns the checksum of RFC 1071.
+fn checksum(bytes: &[u8]) -> [u8; 2] {
+    let word = |pair: &[u8]| u32::from(pair[0]) << 8 | u32::from(pair.get(1).copied().unwrap_or(0));
+    let sum: u32 = bytes.chunks(2).map(word).sum();
+    let folded = (sum & 0xffff) + (sum >> 16);
+    (!((folded + (folded >> 16)) as u16)).to_be_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_packet_is_read_as_it_was_written_and_no_part_of_it_is() {
+        let (from, to) = ("10.0.0.1:40000".parse().unwrap(), "10.0.0.2:80".parse().unwrap());
+        let packet =
+            TcpPacket { from, to, sequence: u32::MAX, acknowledged: 7, flags: ACK | FIN, data: b"abc" };
+        let bytes = packet.to_bytes();
+
+        assert_eq!((TcpPacket::parse(&bytes), checksum(&bytes[..HEADER])), (Some(packet), [0, 0]));
+        assert!((0..bytes.len()).all(|length| TcpPacket::parse(&bytes[..length]).is_none()));
+        assert_eq!(packet.response(ACK, b"").acknowledged, 3);
+    }
+}

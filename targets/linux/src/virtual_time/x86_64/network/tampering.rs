@@ -1,0 +1,76 @@
+//! Lets the faults of requests and connections decide on the segments at a server, as they do on real machines.
+
+use super::tcp::Segment;
+use super::{Body, Event, Network, Packet};
+use crate::net::requests::{self, SegmentKind, Verdict};
+use crate::virtual_time::RESOLUTION;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+impl Network {
+    /// Returns what goes on in place of a packet that arrives at a server or leaves it. Other packets stay as they are.
+    pub(super) fn tamper(&mut self, mut packet: Packet, is_arriving: bool) -> Option<Packet> {
+        let Body::Segment { caller, is_for_caller, segment } = &mut packet.body else { return Some(packet) };
+        let (SocketAddr::V4(from), SocketAddr::V4(to)) = (packet.from, packet.to) else {
+            return Some(packet);
+        };
+        let (id, is_for_server) = (*caller, !*is_for_caller);
+        let (caller, server) = if is_for_server { (from, to) } else { (to, from) };
+        if is_for_server != is_arriving || server.port() == self.control_port {
+            return Some(packet);
+        }
+
+        let (kind, position, data) = match &*segment {
+            Segment::Syn | Segment::SynAck => (SegmentKind::Connect, 0, &[][..]),
+            Segment::Reset => (SegmentKind::Reset, 0, &[][..]),
+            Segment::Data { offset, bytes, is_last, .. } => {
+                (if *is_last { SegmentKind::End } else { SegmentKind::Other }, *offset as u32, &bytes[..])
+            }
+            Segment::Ack { .. } | Segment::Probe => return Some(packet),
+        };
+        let seen = requests::Segment { caller, server, is_for_server, kind, position, data };
+        let mut verdicts =
+            self.tamperers.values_mut().map(|it| it.decide(seen, Duration::from_nanos(self.now)));
+
+        let response = match (verdicts.find(|verdict| *verdict != Verdict::Pass), &mut *segment) {
+            (Some(Verdict::Drop), _) => return None,
+            (Some(Verdict::Hold(time)), _) => {
+                self.held.push(packet);
+                self.plan(
+                    (self.now + time.as_nanos() as u64).next_multiple_of(RESOLUTION),
+                    Event::Release(id),
+                );
+                return None;
+            }
+            (Some(Verdict::Cut(length)), Segment::Data { bytes, is_last, .. }) => {
+                bytes.truncate(length);
+                *is_last = true;
+                return Some(packet);
+            }
+            (Some(Verdict::Reset), _) => Segment::Reset,
+            (Some(Verdict::Answer(bytes)), _) => {
+                let offset = self.socket(id).and_then(|socket| Some(socket.stream()?.connection.received()));
+                Segment::Data { offset: offset.unwrap_or(0), bytes, is_last: true, sent_at: self.now }
+            }
+            _ => return Some(packet),
+        };
+
+        *segment = Segment::Reset;
+        let body = Body::Segment { caller: id, is_for_caller: is_for_server, segment: response };
+        let response =
+            Packet { hosts: (packet.hosts.1, packet.hosts.0), from: packet.to, to: packet.from, body };
+        if is_for_server {
+            self.carry(response);
+        } else {
+            self.plan((self.now + 1).next_multiple_of(RESOLUTION), Event::Arrival(response));
+        }
+        Some(packet)
+    }
+
+    /// Sends on the packets that were held: those of the connection with this caller, or all.
+    pub fn release(&mut self, of: Option<super::SocketId>) {
+        let is_due = |packet: &mut Packet| matches!(packet.body, Body::Segment { caller, .. } if of.is_none_or(|id| id == caller));
+        let due: Vec<Packet> = self.held.extract_if(.., is_due).collect();
+        due.into_iter().for_each(|packet| self.carry(packet));
+    }
+}
