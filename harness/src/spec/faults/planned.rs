@@ -1,7 +1,9 @@
 //! Draws the plan of a run from the faults that were requested and those that its cluster supports.
 
 use super::requested::{RequestedFaults, with_hint};
-use super::tolerated::{documented_faults, is_application, is_default, left_out, obstacle, tolerated_faults};
+use super::tolerated::{
+    crash_loops, documented_faults, is_application, is_default, left_out, obstacle, tolerated_faults,
+};
 use super::{check_leader, registry};
 use crate::spec::TestSpec;
 use cluster::HarnessError;
@@ -144,9 +146,10 @@ impl FaultPlanner<'_> {
             RequestedFaults::Listed(file) => {
                 file.schedule(&possible(tolerated_faults(system, support)?), interval)
             }
-            RequestedFaults::Tolerated => {
-                Schedule::new(possible(documented_faults(system, support)?), interval)
-            }
+            RequestedFaults::Tolerated => Schedule::new(
+                possible([documented_faults(system, support)?, crash_loops(system)].concat()),
+                interval,
+            ),
             RequestedFaults::Default => {
                 let mut faults = possible(tolerated_faults(system, support)?);
                 let is_application = is_application(system);

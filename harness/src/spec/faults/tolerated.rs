@@ -4,10 +4,10 @@ use super::registry;
 use super::requested::with_hint;
 use cluster::HarnessError;
 use cluster::internal::FaultSupport;
-use history::FaultKind;
 use history::internal::Kind;
+use history::{FaultKind, NodeId};
 use nemesis::Selector;
-use nemesis::internal::{Effect, FAULT_TYPES, Need, Request, describe};
+use nemesis::internal::{Effect, FAULT_TYPES, Intent, Need, Request, describe};
 use std::collections::BTreeMap;
 use systems::internal::SystemSpec;
 
@@ -28,6 +28,19 @@ const OF_APPLICATIONS: &str =
 pub(super) fn is_application(system: &SystemSpec) -> bool {
     let has_roles = system.application().roles.iter().count() > 1;
     matches!(system, SystemSpec::Defined(definition) if has_roles && !definition.has_guarantees())
+}
+
+/// Returns a crash loop for each role of an application that has one node. Its callers then lose it again while they reconnect.
+pub(super) fn crash_loops(system: &SystemSpec) -> Vec<Request> {
+    let roles =
+        system.application().roles.iter().filter(|(_, nodes)| is_application(system) && nodes.len() == 1);
+    let of_role = |(_, nodes): (&str, &[NodeId])| {
+        Intent::new(describe(&FaultKind::Kill.into()))
+            .variant("loop")
+            .of(Selector::These(nodes.to_vec()))
+            .into()
+    };
+    roles.map(of_role).collect()
 }
 
 /// Returns the faults that a system documents to tolerate, also damage to its data.

@@ -56,7 +56,9 @@ pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 #[doc(hidden)]
 pub mod internal {
     pub use super::isolated_process::replace_file;
-    pub use super::requests::{Filter, Hit, Protocol, Request, RequestTap, Rule, Tamperer, Tampering};
+    pub use super::requests::{
+        Filter, Hit, Protocol, Request, RequestTap, Rule, Tamperer, Tampering, recognise,
+    };
     pub use super::silence::Silence;
     pub use super::tcp_sockets::{TcpSocket, TcpSockets};
 }

@@ -4,12 +4,13 @@
 
 use super::tampering::{self, Hits, Scope, number};
 use super::{Injector, Mechanism, PendingResult, at_once};
+use crate::platform::Platform;
 use history::fact;
 use history::internal::{End, Evidence, FaultResult, OpenFault};
 use linux::net::internal::{Filter, Hit, RequestTap, Rule, Tampering};
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -18,7 +19,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 pub const REQUESTS: Mechanism =
-    Mechanism { kind: KIND, check: tampering::check, inject, repair: |injector| repair(injector, KIND) };
+    Mechanism { kind: KIND, check, inject, repair: |injector| repair(injector, KIND) };
 
 const KIND: &str = "request";
 /// How often a fault is asked for what it has hit.
@@ -45,6 +46,14 @@ impl RequestFaults {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Lasting>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn check(platform: &dyn Platform) -> Result<(), String> {
+    static OF_KERNEL: LazyLock<Result<(), String>> = LazyLock::new(|| {
+        let needs = "it needs nfnetlink_queue, with nft_queue or xt_NFQUEUE; without them, use --on sim";
+        RequestTap::check_support().map_err(|why| format!("{why}: {needs}"))
+    });
+    tampering::check(platform).and_then(|()| if platform.is_simulated() { Ok(()) } else { OF_KERNEL.clone() })
 }
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {

@@ -10,7 +10,7 @@ mod tamperer;
 mod tap;
 mod tcp_packet;
 
-pub use protocols::{Protocol, Request};
+pub use protocols::{Protocol, Request, recognise};
 pub use rule::{Filter, Rule, Tampering};
 pub use tamperer::{Hit, Tamperer};
 #[cfg(target_arch = "x86_64")]

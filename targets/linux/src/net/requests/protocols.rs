@@ -78,7 +78,7 @@ impl fmt::Display for Request {
 }
 
 /// Returns the requests with which this data begins; none if it begins with none that is understood.
-pub(super) fn recognise(data: &[u8]) -> Vec<Request> {
+pub fn recognise(data: &[u8]) -> Vec<Request> {
     let readers = [http, postgres, mysql, redis];
     readers.into_iter().find_map(|read| read(data).filter(|it| !it.is_empty())).unwrap_or_default()
 }

@@ -46,6 +46,15 @@ struct Worker {
 }
 
 impl RequestTap {
+    /// Checks that the kernel has what a tap needs. A process that may not create a network namespace to try it learns nothing.
+    ///
+    /// # Errors
+    /// If it lacks something.
+    pub fn check_support() -> Result<(), NetError> {
+        let Ok(network) = Namespace::create() else { return Ok(()) };
+        table(&network, &BTreeSet::from([1]), Queue::open(&network)?.number).map(drop)
+    }
+
     /// Begins the fault at the server with these addresses and ports. Several servers may share the tamperer.
     ///
     /// # Errors
@@ -57,9 +66,7 @@ impl RequestTap {
         begun: Instant,
     ) -> Result<RequestTap, NetError> {
         let queue = Arc::new(Queue::open(network)?);
-        // Kernels support one of two expressions for a queue, or both.
-        let table = |lead| table(network, &server.1, queue.number, lead);
-        let table = table(Rule::queue).or_else(|_| table(Rule::queue_as_iptables))?;
+        let table = table(network, &server.1, queue.number)?;
 
         let worker = Worker { _table: table, queue, server, tamperer, begun, held: Vec::new() };
         let start = || {
@@ -80,7 +87,13 @@ impl Drop for RequestTap {
     }
 }
 
-fn table(
+fn table(network: &Namespace, ports: &BTreeSet<u16>, queue: u16) -> Result<Table, NetError> {
+    // Kernels support one of two expressions for a queue, or both.
+    table_with(network, ports, queue, Rule::queue)
+        .or_else(|_| table_with(network, ports, queue, Rule::queue_as_iptables))
+}
+
+fn table_with(
     network: &Namespace,
     ports: &BTreeSet<u16>,
     queue: u16,

@@ -1,0 +1,6 @@
+//! Reads random bytes as the data of a TCP segment, in which faults look for requests.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    let _ = linux::net::internal::recognise(bytes);
+});
