@@ -192,7 +192,7 @@ fn each_fault_of_disks_passes_a_sound_node_and_finds_a_planted_bug() {
     let project = Project::of_script(include_str!("maelstrom/journal.py"));
     let line = "maelstrom test -w g-set --bin node --node-count 1 --rate 20 --time-limit 6 --nemesis-interval 1 --seed 1";
     for (faults, bug) in [
-        ("crash", "no-sync"),
+        ("crash:lost", "no-sync"),
         ("disk:write-errors,kill", "ignores-errors"),
         ("damage:flip-bit", "skips-damage"),
     ] {

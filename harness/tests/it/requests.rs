@@ -54,10 +54,10 @@ fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
         ("twice", "200", 2),
     ];
     let faults = cases.map(|(variant, ..)| {
-        format!("request:{variant}:front/ledger:method=post:path=/charges/*:lasting=1s")
+        format!("request:{variant}:front/ledger:method=post:path=/charges/*:lasting=2s")
     });
     let line = format!(
-        "test bank.toml --on {target} --seed 1 --time-limit 10s --rate 10 --concurrency 2 --nemesis-interval 1s --nemesis {}",
+        "test bank.toml --on {target} --set bug=patient --seed 1 --time-limit 15s --rate 10 --concurrency 2 --nemesis-interval 1s --nemesis {}",
         faults.join(",")
     );
     bank.expect(0, &mut bank.command(&line), "VALID under request");
@@ -109,9 +109,9 @@ fn faults_of_connections_reach_only_their_links() {
     let bank = Bank::new();
     for target in ["netns", "sim"] {
         let faults = ["refuse:front/ledger", "stall:front/ledger:port=7000", "half-open:worker/ledger"];
-        let faults = faults.map(|fault| format!("connection:{fault}:lasting=1500ms")).join(",");
+        let faults = faults.map(|fault| format!("connection:{fault}:lasting=2500ms")).join(",");
         let line = format!(
-            "test bank.toml --on {target} --seed 1 --time-limit 8s --rate 10 --concurrency 2 --nemesis {faults}"
+            "test bank.toml --on {target} --seed 1 --time-limit 10s --rate 10 --concurrency 2 --nemesis {faults}"
         );
         bank.expect(0, &mut bank.command(&line), "VALID");
 
@@ -128,7 +128,7 @@ fn faults_of_connections_reach_only_their_links() {
 #[ignore = "real: needs Python, curl and namespaces"]
 fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
     let (bank, line) =
-        (Bank::new(), "test bank.toml --on sim --seed 1 --time-limit 12s --rate 10 --concurrency 2");
+        (Bank::new(), "test bank.toml --on sim --seed 1 --time-limit 20s --rate 10 --concurrency 2");
     bank.expect(0, &mut bank.command(line), "each node worked within");
     bank.expect(
         1,

@@ -21,8 +21,7 @@ pub(super) fn is_default(kind: &Kind) -> bool {
 }
 
 /// What every application meets besides: a request has taken effect, and its reply is lost or late.
-const OF_APPLICATIONS: &str =
-    "request:lose-reply:writes=true:share=20%,request:delay-reply:share=4%:lasting=5s,connection:reset:all";
+const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:delay-reply:share=4%:lasting=5s,connection:reset:all";
 
 /// Returns whether a system has servers of several roles, and does not say which faults it tolerates.
 pub(super) fn is_application(system: &SystemSpec) -> bool {

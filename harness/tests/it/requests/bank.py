@@ -7,6 +7,7 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 role, bug, own, ledger = sys.argv[1:]
+timeout = 10 if bug == "patient" else 1
 charges = collections.Counter()
 
 
@@ -17,12 +18,12 @@ def log(*words):
 
 def call(method, path, connection=None):
     """Returns whether a request to the ledger has succeeded, and logs what has become of it."""
-    connection, begin = connection or http.client.HTTPConnection(ledger, 7000, timeout=1), time.monotonic()
+    connection, begin = connection or http.client.HTTPConnection(ledger, 7000, timeout=timeout), time.monotonic()
     try:
         connection.request(method, path)
         response = connection.getresponse()
         response.read()
-        outcome = "late" if time.monotonic() - begin > 0.3 else response.status
+        outcome = "late" if response.status == 200 and time.monotonic() - begin > 0.3 else response.status
     except (OSError, http.client.HTTPException) as error:
         outcome = type(error).__name__
     log(role, method, path, outcome)
@@ -53,7 +54,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 if role == "worker":
-    connection = http.client.HTTPConnection(ledger, 7000, timeout=1)
+    connection = http.client.HTTPConnection(ledger, 7000, timeout=timeout)
     while bug != "no-work":
         if not call("GET", "/jobs", connection):
             connection.close()

@@ -35,7 +35,7 @@ def test_a_fault_without_effect_or_with_a_mistake_is_an_error():
 
 def test_the_fault_of_a_killed_test_is_repaired():
     code = "import os, tribunal\nwith tribunal.fault('connection:refuse:clients/ledger'): os.kill(os.getpid(), 9)"
-    assert subprocess.run([sys.executable, "-c", code]).returncode == -signal.SIGKILL
+    assert subprocess.run([sys.executable, "-c", code], check=False).returncode == -signal.SIGKILL
     for _ in range(100):
         try:
             return limit() and None

@@ -33,7 +33,7 @@ pub struct ResourceLimit {
 
 impl ResourceLimit {
     /// Applies this limit to the process `pid` and its process group, in place of an earlier limit of any resource. Returns the
-    /// kernel's statistics of the control group before the limit, with which later ones are compared to see the effect.
+    /// kernel's statistics of the control group, with which later ones are compared to see the effect.
     ///
     /// # Errors
     /// If the kernel refuses. Then there is no limit.
@@ -45,7 +45,10 @@ impl ResourceLimit {
             Group::New(name) => AppliedLimit::in_new_group(&name, &node_processes(pid), limit)
                 .and_then(|limit| limit.add_processes(&node_processes(pid)).map(|()| limit)),
         };
-        Ok(self.limit.insert(applied.map_err(|why| why.to_string())?).stats_before())
+        let (stats, limit) =
+            applied.and_then(|limit| Ok((limit.baseline()?, limit))).map_err(|why| why.to_string())?;
+        self.limit = Some(limit);
+        Ok(stats)
     }
 
     /// Returns the kernel's current statistics of the control group.
@@ -160,11 +163,7 @@ mod tests {
             sleep(Duration::from_millis(2));
         }
         let (mut limit, group) = (ResourceLimit::default(), || Group::New(name("node").unwrap()));
-        assert!(
-            !limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen,
-            "as it was before the limit"
-        );
-        assert!(limit.stats().unwrap().frozen);
+        assert!(limit.apply(child.id(), Limit::Freeze, group()).unwrap().frozen);
         let path = cgroup::find(&name("node").unwrap()).remove(0);
         let members = fs::read_to_string(path.join("cgroup.procs")).unwrap();
         assert_eq!(members.lines().count(), 2, "its child as well: {members}");

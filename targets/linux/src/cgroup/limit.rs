@@ -135,11 +135,15 @@ impl AppliedLimit {
         AppliedLimit { limit, hierarchy, group, owns_group, before, stats_before, released: false }
     }
 
-    /// Returns the statistics of the control group just before the limit was set. Later ones are no baseline: a process can
-    /// reach its limit at once, and be killed for it.
+    /// Returns the current statistics, but with the counters from just before the limit was set. Later ones are no baseline: a process
+    /// can reach its limit at once, and be killed for it.
+    ///
+    /// # Errors
+    /// If the control group no longer exists.
     #[doc(hidden)]
-    pub fn stats_before(&self) -> CgroupStats {
-        self.stats_before
+    pub fn baseline(&self) -> Result<CgroupStats, CgroupError> {
+        let CgroupStats { throttled, failures, .. } = self.stats_before;
+        Ok(CgroupStats { throttled, failures, ..self.stats()? })
     }
 
     /// Returns the limit that is in effect.

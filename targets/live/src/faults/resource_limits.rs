@@ -38,7 +38,7 @@ impl ResourceLimits {
 
     /// Limits a resource of a node, in place of an earlier limit of any resource. `pid` is the node's process, whose
     /// descendants are limited as well, and `pressure` says which resource is limited, and how far. Returns the kernel's
-    /// statistics of the node's control group just before the limit.
+    /// statistics of the node's control group at that moment.
     ///
     /// # Errors
     /// If the kernel refuses.
