@@ -86,7 +86,7 @@ fn client_programs_and_a_suite_reach_the_nodes_and_a_suite_that_does_not_is_noti
         ProgramResult::of(command.output().expect("the program starts"))
     };
 
-    let asks = "test $OF_USER -a -e kv.toml; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3; sleep 1";
+    let asks = "test $OF_USER -a -e kv.toml -a $(stat -fc %a .) = 33554432; exec 3<>/dev/tcp/10.77.0.2/7000; printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3; read -ru3; sleep 1";
     let ended = with("--workload register", asks);
     assert!(ended.code == Some(0) && !ended.out.contains("no node has answered"), "{}", ended.transcript());
     let traffic = json_file(&store.join("latest/traffic.json"));

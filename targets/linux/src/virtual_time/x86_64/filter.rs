@@ -105,6 +105,8 @@ const OF_MACHINES: &[c_long] = &[
     libc::SYS_fstat,
     libc::SYS_newfstatat,
     libc::SYS_statx,
+    libc::SYS_statfs,
+    libc::SYS_fstatfs,
     libc::SYS_getdents64,
     libc::SYS_utimensat,
     libc::SYS_signalfd,

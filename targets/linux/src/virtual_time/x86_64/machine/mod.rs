@@ -128,6 +128,7 @@ impl MachineCall<'_> {
             libc::SYS_stat | libc::SYS_lstat | libc::SYS_fstat | libc::SYS_newfstatat | libc::SYS_statx => {
                 self.status()
             }
+            libc::SYS_statfs | libc::SYS_fstatfs => self.describe_file_system(),
             libc::SYS_utimensat => self.touch(),
             libc::SYS_getdents64 => self.list_directory(),
             libc::SYS_open | libc::SYS_openat | libc::SYS_creat => return self.open(),

@@ -1,4 +1,5 @@
-//! The calls that describe files. What would differ from one run to the next is replaced: real times, and the order of names.
+//! The calls that describe files. What would differ from one run to the next is replaced: real times, free space, and the
+//! order of names.
 
 use super::super::thread::Action;
 use super::MachineCall;
@@ -14,8 +15,22 @@ const STATUS_LENGTH: usize = 144;
 const NEXT: std::ops::Range<usize> = 8..16;
 const LENGTH: usize = 16;
 const NAME: usize = 19;
+/// The fields of `statfs` after the type: 256 GiB in blocks of 4 KiB, of which half are free; as many of 16 million files; and no id.
+const SPACE: [u64; 7] = [4096, 1 << 26, 1 << 25, 1 << 25, 1 << 24, 1 << 23, 0];
+/// The offset of `f_frsize`.
+const FRAGMENT_SIZE: u64 = 72;
 
 impl MachineCall<'_> {
+    /// Handles statfs(2). Servers derive their limits from the free space, which anything on this machine can change.
+    pub(super) fn describe_file_system(&mut self) -> Action {
+        let (tracee, address) = (self.thread.tracee, self.call.arguments()[1]);
+        if tracee.finish_call().rax == 0 {
+            tracee.write_words(address + 8, SPACE);
+            tracee.write_words(address + FRAGMENT_SIZE, [SPACE[0]]);
+        }
+        Action::Execute
+    }
+
     pub(super) fn status(&mut self) -> Action {
         let (tracee, is_statx) = (self.thread.tracee, self.call.number() == libc::SYS_statx);
         let place = match self.call.number() {
