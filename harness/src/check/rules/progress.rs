@@ -12,7 +12,7 @@ use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// So many operations must have been sent for each node before one that has done none is accused.
+/// So many operations must have succeeded for each node before one that has done none is accused.
 const OPERATIONS_PER_NODE: usize = 10;
 
 /// All such checks of a run.
@@ -112,14 +112,17 @@ impl ProgressChecks {
             return Ok(Report::valid(&check.name, summary));
         }
 
-        let sent =
-            history.ops().filter(|op| (begin..end).contains(&history.entries()[op.invoked].time)).count();
+        // If the service in front of a worker is down, the worker gets no jobs.
+        let successes = history
+            .ops()
+            .filter(|op| op.outcome.is_ok() && (begin..end).contains(&history.entries()[op.invoked].time))
+            .count();
         if waited < check.within {
             return Err("the run ended early".to_owned());
         }
-        if sent < OPERATIONS_PER_NODE * logs.len() && !self.has_suite {
+        if successes < OPERATIONS_PER_NODE * logs.len() && !self.has_suite {
             return Err(format!(
-                "only {sent} operations were sent after the last repair; raise --rate or `within`"
+                "only {successes} operations succeeded after the last repair; raise --rate or `within`"
             ));
         }
 
@@ -130,8 +133,10 @@ impl ProgressChecks {
             }
             ([], Log { node, .. }) => Err(format!("{node} was not running after the repairs")),
             _ => {
-                let anomalies =
-                    stuck.iter().map(|log| anomaly(check, log, (begin, waited), sent, history)).collect();
+                let anomalies = stuck
+                    .iter()
+                    .map(|log| anomaly(check, log, (begin, waited), successes, history))
+                    .collect();
                 let names = Vec::from_iter(stuck.iter().map(|log| log.node.to_string())).join(", ");
                 Ok(Report::invalid(&check.name, format!("no work after the last repair: {names}"), anomalies))
             }
@@ -143,12 +148,12 @@ fn anomaly(
     check: &Check,
     log: &Log,
     (begin, waited): (Time, Duration),
-    sent: usize,
+    successes: usize,
     history: &History,
 ) -> checkers::Anomaly {
     let story = format!(
         "{} is running, but has stopped working. Its log has {} matching lines up to the last repair at {begin}, and none in the \
-         {:.0} s after it, in which clients sent {sent} operations.",
+         {:.0} s after it, in which {successes} operations succeeded.",
         log.node,
         log.before,
         waited.as_secs_f64()
