@@ -18,7 +18,7 @@
 use crate::explanation::hints;
 use crate::run::faults::settled;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, NodeId, Op, Outcome, Reply, Time, Value};
+use history::{Call, History, Key, NodeId, Op, Outcome, Phase, Reply, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -78,7 +78,11 @@ impl Checker for Converged {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let settled_at = settled(history, self.grace).unwrap_or(Time::ZERO + self.grace);
+        // The histories of other tools have no phases. A run that was interrupted before its final phase has not settled.
+        let is_interrupted = history.began(Phase::Main).is_some() && history.began(Phase::Done).is_none();
+        let otherwise = if is_interrupted { Time::NEVER } else { Time::ZERO + self.grace };
+        let settled_at = settled(history, self.grace).unwrap_or(otherwise);
+
         let (mut anomalies, mut unknown_reasons, mut agreed, mut read_count) = (Vec::new(), Vec::new(), 0, 0);
         for (key, ops) in &history.by_key() {
             let reads = last_reads(ops);
@@ -399,6 +403,24 @@ mod tests {
             let report = Converged { grace: Duration::ZERO }.check(&script(&text), &Budget::default());
             assert_eq!(report.anomalies[0].story, explanation);
         }
+    }
+
+    #[test]
+    fn nodes_need_not_agree_in_a_run_that_was_interrupted_before_its_final_phase() {
+        let verdict = |phases: &[Phase]| {
+            let mut history = History::new();
+            for phase in phases {
+                history.push(Time::ZERO, history::Event::Phase(*phase)).unwrap();
+            }
+            for entry in script("A#1 add 1 ok; A#1 elements [1]; B#2 elements []").entries() {
+                history.push(entry.time, entry.event.clone()).unwrap();
+            }
+            Converged { grace: Duration::ZERO }.check(&history, &Budget::default()).verdict
+        };
+
+        assert_eq!(verdict(&[Phase::Main]), Verdict::Unknown);
+        assert_eq!(verdict(&[Phase::Main, Phase::Heal]), Verdict::Unknown);
+        assert_eq!(verdict(&[Phase::Main, Phase::Heal, Phase::Final]), Verdict::Invalid);
     }
 
     #[test]
