@@ -32,6 +32,8 @@ mod recorder;
 mod rng;
 pub mod text;
 pub mod typed;
+#[doc(hidden)]
+pub mod wildcards;
 
 #[cfg(feature = "formats")]
 pub use formats::Naming;

@@ -41,6 +41,10 @@ use std::process::ExitCode;
 pub fn main() -> ExitCode {
     program::use_own();
     let arguments: Vec<_> = std::env::args_os().collect();
+    if arguments.get(1..).is_some_and(|rest| rest == [live::HELPER_COMMAND]) {
+        live::serve_as_helper();
+        return ExitCode::SUCCESS;
+    }
     if let Some(exit) = execute::execute(&arguments).or_else(|| pod::execute(&arguments)) {
         return exit.into();
     }

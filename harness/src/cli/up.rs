@@ -34,7 +34,7 @@ pub fn up(mut args: TestArgs) -> Exit {
         Err(error) => return terminal::fail(&error, Exit::Harness),
     };
     test.session = Some(session.clone());
-    match test.run(&mut Announcer, &session.stop) {
+    match test.run(&mut Announcer { has_command: !session.command.is_empty() }, &session.stop) {
         Ok(run) => test::publish(run, false).combine(exit_of_command(&session)),
         Err(error) => terminal::fail(&error, signals::exit_after_error()),
     }
@@ -52,7 +52,10 @@ fn exit_of_command(session: &Session) -> Exit {
             if status.success() {
                 Exit::Valid
             } else {
-                failed(format!("it ended with {status}"), Exit::Invalid)
+                terminal::fail(
+                    &HarnessError::new("pass the test", format!("{program} has failed with {status}")),
+                    Exit::Invalid,
+                )
             }
         }
         _ => failed(
@@ -82,7 +85,9 @@ fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessErro
 }
 
 /// Prints the addresses. A line of progress would be in the way of the user's command.
-struct Announcer;
+struct Announcer {
+    has_command: bool,
+}
 
 impl Reporter for Announcer {
     fn warning(&mut self, text: &str) {
@@ -100,7 +105,10 @@ impl Reporter for Announcer {
                 "Only the command after -- reaches them, and root by: nsenter --net={namespace} COMMAND\n"
             ));
         }
-        terminal::print("Up until Ctrl-C. Try: tribunal fault kill:one; tribunal fault heal\n");
+        terminal::print(match self.has_command {
+            true => "Up until the command ends.\n",
+            false => "Up until Ctrl-C. Try: tribunal fault kill:one; tribunal fault heal\n",
+        });
     }
 }
 

@@ -16,7 +16,7 @@ use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults};
 use crate::spec::rules::{Check, Rules};
-use crate::spec::{Faults, Operations, TestSpec, passwords, programs, setup, swarm};
+use crate::spec::{Faults, Operations, TestSpec, passwords, programs, scenario, setup, swarm};
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::{Budget, Report, Verdict};
@@ -121,14 +121,17 @@ impl Assembly {
         if let Some(backend) = test.spec.on.options_mut() {
             backend.look_up()?;
         }
-        test.spec.nodes = setup::given_nodes(&test.spec, &system)?;
 
         let list = if let Faults::List(list) = &test.spec.faults { Some(list.clone()) } else { None };
         let given = results::variant(list, test.spec.seed.map(|seed| seed.to_string()));
         let seed = test.spec.seed.unwrap_or_else(random_seed);
-        let (spec, rng) = (swarm::draw(test.spec, &system, seed), Rng::new(seed));
-        // It may have drawn settings of the definition.
-        let system = if spec.swarm && own.is_none() { setup::system(&spec)? } else { system };
+
+        let mut spec = scenario::draw(test.spec, &system, seed)?;
+        spec.nodes = setup::given_nodes(&spec, &system)?;
+        let (spec, rng) = (swarm::draw(spec, &system, seed), Rng::new(seed));
+        // Both may have drawn settings of the definition.
+        let has_drawn = spec.swarm || scenario::of(&system).is_some();
+        let system = if has_drawn && own.is_none() { setup::system(&spec)? } else { system };
 
         let nodes = faults::number_of_nodes(&spec, &rng);
         setup::check_numbers(&spec, nodes)?;

@@ -282,9 +282,10 @@ impl ByHand {
         self.session.status.get().is_some()
     }
 
-    /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults so far.
-    pub fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>) -> Plan {
-        if let Some(mut caller) = self.caller.take_if(|caller| caller.is_served()) {
+    /// Returns the steps that the next caller requests, due `at` once. `injected` has the kinds of all faults so far, and
+    /// `is_applied` is whether all of them are in force.
+    pub fn next_request(&mut self, at: Time, injected: &BTreeSet<Kind>, is_applied: bool) -> Plan {
+        if let Some(mut caller) = self.caller.take_if(|caller| is_applied && caller.is_served()) {
             for fault in caller.open.clone() {
                 caller.send(&Response::Waiting { fault: self.named(&fault) });
             }

@@ -6,7 +6,7 @@
 
 use history::internal::Kind;
 use history::{History, Phase, Rng, Time};
-use nemesis::internal::{Plan, Request, Schedule, Step, Timing};
+use nemesis::internal::{Order, Plan, Request, Schedule, Step, Timing};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -65,7 +65,8 @@ impl Extension {
         // The planner needs that long for each of them.
         let duration = interval.mul_f64(1.5 * lacking.len() as f64 + 1.0);
         let timing = Timing { lasting: self.schedule.timing.lasting, ..Timing::default() };
-        let schedule = Schedule { timing, ..Schedule::new(lacking, interval) };
+        let order = Order { paced: self.schedule.order.paced, ..Order::default() };
+        let schedule = Schedule { timing, order, ..Schedule::new(lacking, interval) };
         (self.draw(&schedule, at, duration, &format!("round {}", self.rounds)), duration)
     }
 

@@ -98,6 +98,8 @@ pub struct Run<'r, W: Write> {
     injecting: usize,
     /// The kinds of faults that were injected.
     injected: BTreeSet<Kind>,
+    /// Those of them whose repair has not been requested since.
+    unrepaired: BTreeSet<Kind>,
     /// Those of them that took effect.
     installed: BTreeSet<Kind>,
     violated: bool,
@@ -108,6 +110,8 @@ pub struct Run<'r, W: Write> {
     jobs: Arc<AtomicUsize>,
     by_hand: Option<ByHand>,
     progress: Option<&'r mut ProgressChecks>,
+    /// Whether the times of faults were drawn, so that they may wait for these checks.
+    may_postpone: bool,
     late: LateCalls,
     pace: Option<Pace>,
     /// For each kind of call that has completed, whether one has succeeded.
@@ -179,9 +183,11 @@ impl<'r, W: Write> Run<'r, W> {
             actions: Vec::new(),
             injecting: 0,
             injected: BTreeSet::new(),
+            unrepaired: BTreeSet::new(),
             jobs: Arc::default(),
             by_hand: None,
             progress: None,
+            may_postpone: false,
             late: LateCalls::default(),
             pace: None,
             installed: BTreeSet::new(),
@@ -219,7 +225,7 @@ impl<'r, W: Write> Run<'r, W> {
 
     /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have succeeded.
     pub(crate) fn extended_by(mut self, extension: Option<&'r mut Extension>) -> Run<'r, W> {
-        self.extension = extension;
+        (self.may_postpone, self.extension) = (extension.is_some(), extension);
         self
     }
 
@@ -469,12 +475,14 @@ impl<'r, W: Write> Run<'r, W> {
     fn inject_due_faults(&mut self, executor: &mut Executor) -> Result<Time, HarnessError> {
         let now = self.cluster.now();
         if let Some(by_hand) = &mut self.by_hand {
-            executor
-                .append(by_hand.next_request(Time::ZERO + now.since(executor.start_time()), &self.injected));
+            let at = Time::ZERO + now.since(executor.start_time());
+            let is_applied = self.actions.is_empty() && !self.cluster.has_pending_faults();
+            executor.append(by_hand.next_request(at, &self.injected, is_applied));
         }
         if let Some(pace) = self.pace.as_ref().filter(|_| executor.next_due() <= now) {
             pace.hold(executor, now, self.is_leaderless());
         }
+        self.hold_for_progress(executor, now);
 
         self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
         if executor.is_waiting() || executor.next_due() <= now {
@@ -492,6 +500,21 @@ impl<'r, W: Write> Run<'r, W> {
         } else {
             executor.next_due()
         })
+    }
+
+    /// Postpones a fault that is due while all earlier ones are repaired, until each node has shown its work. The fault might restart
+    /// a node that is stuck, and so hide that.
+    fn hold_for_progress(&mut self, executor: &mut Executor, now: Time) {
+        let is_between_faults = self.may_postpone && self.unrepaired.is_empty();
+        let Some(progress) = self.progress.as_mut().filter(|_| is_between_faults) else { return };
+        let Some(step) = executor.next_step().filter(|step| step.at <= now && !step.action.is_repair())
+        else {
+            return;
+        };
+
+        if self.injecting > 0 || progress.is_waiting(now) || progress.is_stuck() {
+            executor.postpone(now.since(step.at) + POLL_INTERVAL);
+        }
     }
 
     fn apply_nemesis_action(&mut self, act: Due) -> Result<(), HarnessError> {
@@ -555,6 +578,12 @@ impl<'r, W: Write> Run<'r, W> {
         self.record(Event::Inject(Box::new(fault.clone().into())))?;
 
         self.injected.insert(fault.kind());
+        if matches!(fault, Fault::Repair(_)) {
+            self.unrepaired.remove(&fault.kind());
+        } else {
+            self.unrepaired.insert(fault.kind());
+            self.progress.iter_mut().for_each(|progress| progress.record_fault());
+        }
         if fault.kind() == FaultKind::Disk {
             self.faulty_disks.extend(fault.victims());
         }
@@ -767,7 +796,8 @@ impl<'r, W: Write> Run<'r, W> {
 
     fn is_main_stopped(&self, phase: Phase) -> bool {
         let is_stopped = self.stop_main.as_ref().is_some_and(|stop_main| stop_main.load(Ordering::Relaxed));
-        phase == Phase::Main && (is_stopped || self.by_hand.as_ref().is_some_and(ByHand::is_over))
+        let is_stuck = self.progress.as_ref().is_some_and(|progress| progress.is_stuck());
+        phase == Phase::Main && (is_stopped || is_stuck || self.by_hand.as_ref().is_some_and(ByHand::is_over))
     }
 
     fn stopped(&self) -> bool {

@@ -10,6 +10,7 @@ pub(crate) mod passwords;
 pub(crate) mod programs;
 pub(crate) mod protocol_settings;
 pub(crate) mod rules;
+pub(crate) mod scenario;
 pub(crate) mod secrets;
 pub(crate) mod setup;
 pub(crate) mod suggest;

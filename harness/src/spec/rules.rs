@@ -57,6 +57,8 @@ pub enum Method {
     Log(String),
     /// After all repairs, the log of each of these nodes must get a line that matches the pattern.
     Progress(String, Vec<NodeId>),
+    /// After all repairs, the command must print the same for each member of this role, or of the cluster.
+    Replicas(Option<Vec<NodeId>>),
     /// No assertion of a process may fail.
     Assertions,
 }
@@ -73,7 +75,9 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         partition_by: partition_by.clone(),
     };
     let nodes = nodes_of(section.role.as_deref(), definition)?;
+    let of_replicas = Method::Replicas(section.role.as_ref().map(|_| nodes.clone()));
     let methods = [
+        section.replicas.clone().map(|words| (of_replicas, words)),
         command.clone().map(|words| (Method::Output(when, output.clone().unwrap_or_default()), words)),
         suite.clone().map(|words| (Method::Suite { is_typed: false }, words)),
         model.clone().map(|words| (of_model, words)),
@@ -83,14 +87,15 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
     ];
     let Ok([(method, words)]) = <[_; 1]>::try_from(Vec::from_iter(methods.into_iter().flatten())) else {
         return Err(
-            "it needs exactly one of `command`, `suite`, `model`, `log`, `progress` and `assertions = true`"
+            "it needs exactly one of `command`, `suite`, `model`, `log`, `progress`, `replicas` and `assertions = true`"
                 .to_owned(),
         );
     };
 
     let has_output_keys = section.when.is_some() || output.is_some();
     let has_model_keys = operations.is_some() || ignore.is_some() || partition_by.is_some();
-    let is_repeated = command.is_some() && when != When::History || section.progress.is_some();
+    let is_of_nodes = matches!(method, Method::Progress(..) | Method::Replicas(_));
+    let is_repeated = command.is_some() && when != When::History || is_of_nodes;
     let has_command = !matches!(method, Method::Log(_) | Method::Progress(..) | Method::Assertions);
     let lacks_program = words.first().is_none_or(|program| program.trim().is_empty());
     let mistakes = [
@@ -100,7 +105,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
             section.within.is_some() && !is_repeated,
             "`within` needs `when` to be \"always\" or \"eventually\"",
         ),
-        (section.role.is_some() && section.progress.is_none(), "`role` needs `progress`"),
+        (section.role.is_some() && !is_of_nodes, "`role` needs `progress` or `replicas`"),
         (section.timeout.is_some() && !has_command, "`timeout` needs a command"),
         (has_command && lacks_program, "its command is empty"),
         (
@@ -146,8 +151,10 @@ fn duration(key: &str, value: Option<&toml::Value>, usual: Duration) -> Result<D
 impl Check {
     fn of(section: &CheckSection, definition: &Description) -> Result<Check, String> {
         let (method, command) = method(section, definition)?;
-        let is_short =
-            matches!(method, Method::Output(When::Always | When::Eventually, _) | Method::Model { .. });
+        let is_short = matches!(
+            method,
+            Method::Output(When::Always | When::Eventually, _) | Method::Model { .. } | Method::Replicas(_)
+        );
         let usual_timeout = if is_short { TIMEOUT } else { LONG_TIMEOUT };
 
         let check = Check {
@@ -166,7 +173,10 @@ impl Check {
     pub fn is_live(&self) -> bool {
         matches!(
             self.method,
-            Method::Output(When::Always | When::Eventually, _) | Method::Suite { .. } | Method::Progress(..)
+            Method::Output(When::Always | When::Eventually, _)
+                | Method::Suite { .. }
+                | Method::Progress(..)
+                | Method::Replicas(_)
         )
     }
 
@@ -184,7 +194,11 @@ impl Check {
             Variables { data: data.into(), ..placeholders(definition, 1) }
                 .render_check(&self.command, history)
         };
-        if definition.application().roles.iter().count() > 1 && with_data("a")? != with_data("b")? {
+        let is_of_one_node = matches!(self.method, Method::Replicas(_));
+        if definition.application().roles.iter().count() > 1
+            && !is_of_one_node
+            && with_data("a")? != with_data("b")?
+        {
             return Err(
                 "each role has its own `data`; name the node, as in {{ roles.NAME[0].data }}".to_owned()
             );
@@ -237,8 +251,8 @@ impl Rules {
             Check::of(section, definition).map_err(|why| format!("the check {name:?} in line {line}: {why}"))
         };
         let workloads = definition.workloads()?;
-        let rules =
-            Rules { workloads, checks: definition.checks.iter().map(check).collect::<Result<_, _>>()? };
+        let sections = definition.checks.iter().filter(|section| definition.is_in(&section.scenarios));
+        let rules = Rules { workloads, checks: sections.map(check).collect::<Result<_, _>>()? };
 
         for (name, workload) in &rules.workloads {
             rules.validate_workload(name, workload).map_err(|why| format!("[workloads.{name}] {why}"))?;

@@ -21,13 +21,19 @@ struct Line<'a> {
     facts: &'a [Fact],
 }
 
-/// Returns the facts with this name in the evidence of all repairs of a run.
+/// Returns the facts with this name in the evidence of all repairs of a run, each with the `index` of its event.
 pub fn read_repairs(run: &Path, name: &str) -> Vec<serde_json::Value> {
     let text = std::fs::read_to_string(run.join(FILE)).unwrap_or_default();
     let lines = text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
-    let facts =
-        lines.filter(|line| line["repair"] == true).filter_map(|line| line["facts"].as_array().cloned());
-    facts.flatten().filter(|fact| fact["fact"] == name).collect()
+    let mut found = Vec::new();
+    for line in lines.filter(|line| line["repair"] == true) {
+        for fact in line["facts"].as_array().into_iter().flatten().filter(|fact| fact["fact"] == name) {
+            let mut fact = fact.clone();
+            fact["index"] = line["index"].clone();
+            found.push(fact);
+        }
+    }
+    found
 }
 
 /// Writes `evidence.jsonl`. The file is created with its first line.

@@ -125,6 +125,37 @@ fn faults_of_connections_reach_only_their_links() {
 }
 
 #[test]
+#[ignore = "real: needs root, Python and curl"]
+fn names_fail_to_resolve_or_resolve_late_only_during_their_fault() {
+    let bank = Bank::new();
+    let definition = bank.0.path().join("bank.toml");
+    let by_name = fs::read_to_string(&definition)
+        .unwrap()
+        .replace("\"{{ roles.ledger[0].ip }}\"]\nports", "\"ledger\"]\nports");
+    fs::write(definition, by_name).unwrap();
+
+    for target in ["netns", "sim"] {
+        let faults = "dns:fail:front:lasting=1s,dns:late=400ms:front:lasting=2s";
+        let line = format!(
+            "test bank.toml --on {target} --seed 1 --time-limit 8s --rate 10 --concurrency 2 --nemesis {faults}"
+        );
+        bank.expect(0, &mut bank.command(&line), "VALID under dns");
+
+        let (history, front) = (bank.latest("history.jsonl"), bank.latest("nodes/n2/node.log"));
+        assert!(
+            history.contains("front: the lookup of ledger has failed")
+                && history.contains("ledger was delayed"),
+            "{target}"
+        );
+        let has_all = ["gaierror", "late", "200"]
+            .iter()
+            .all(|outcome| front.contains(&format!("GET /limit {outcome}")));
+        assert!(has_all, "{target}: {front}");
+        assert!(bank.latest("nodes/n2/etc-hosts").contains(" ledger"), "{target}: the file is restored");
+    }
+}
+
+#[test]
 #[ignore = "real: needs Python, curl and namespaces"]
 fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_gives_up() {
     let (bank, line) =
@@ -139,6 +170,13 @@ fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_give
     let stuck = format!("{line} --set worker=gives-up --nemesis connection:reset:worker/ledger");
     bank.expect(1, &mut bank.command(&stuck), "worker is running, but has stopped working");
     bank.expect(1, &mut bank.command("check store/latest"), "the worker comes back");
+    // A later kill would start the worker anew.
+    bank.expect(1, &mut bank.command(&format!("{stuck},kill:worker,sparse")), "has stopped working");
+    bank.expect(
+        2,
+        &mut bank.command(&stuck.replace("--rate 10", "--rate 2")),
+        "operations succeeded after the last repair",
+    );
     bank.expect(
         2,
         &mut bank

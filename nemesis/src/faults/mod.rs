@@ -3,6 +3,7 @@
 pub(crate) mod clock;
 pub(crate) mod damage;
 pub(crate) mod members;
+mod names;
 pub(crate) mod packets;
 pub(crate) mod partition;
 pub(crate) mod processes;
@@ -29,6 +30,7 @@ pub static FAULT_TYPES: &[FaultType] = &[
     members::MEMBERS,
     requests::CONNECTION,
     requests::REQUEST,
+    names::NAMES,
     FaultType::new(
         "thread",
         Effect::Processes,

@@ -107,6 +107,12 @@ pub trait Cluster {
         Ok(self.next(until)?.map(Reported::from))
     }
 
+    /// Returns whether a fault or a repair was requested that is not in force yet. Its result may come much later than that.
+    #[doc(hidden)]
+    fn has_pending_faults(&self) -> bool {
+        false
+    }
+
     /// Returns the latest reading of each node's own clock. Nodes that do not report their clocks are missing.
     fn clocks(&self) -> Vec<ClockReading> {
         Vec::new()

@@ -23,3 +23,5 @@ pub use system::{
     Addresses, BoxFuture, CLIENT_LOG, Client, ClockTimes, Connecting, Framing, NodeCommand, NodeConfig,
     NodeStatus, OWN_HOSTS_FILE, OwnRestart, OwnStep, Ports, System,
 };
+#[doc(hidden)]
+pub use system::{HOSTS_FILE, RESOLVER_FILE};

@@ -16,6 +16,12 @@ pub const CLIENT_LOG: &str = "client.log";
 /// The environment variable that is set if `/etc/hosts` belongs to the node alone, as in a container that was created for it.
 pub const OWN_HOSTS_FILE: &str = "TRIBUNAL_OWN_HOSTS_FILE";
 
+/// The files in the directory of a node that its processes see as `/etc/hosts` and `/etc/resolv.conf`.
+#[doc(hidden)]
+pub const HOSTS_FILE: &str = "etc-hosts";
+#[doc(hidden)]
+pub const RESOLVER_FILE: &str = "etc-resolv.conf";
+
 /// A kind of system under test, such as a database: how to start its nodes, how clients connect to them, and what it supports.
 pub trait System: Send + Sync {
     /// Returns the system's name on the command line.

@@ -1,5 +1,6 @@
 //! The nodes and hosts of a running cluster, and its start.
 
+use crate::control::namespaces::NamespaceFaults;
 use crate::control::node_control::NodeControl;
 use crate::members::Members;
 use crate::message_logs;
@@ -26,6 +27,8 @@ pub struct ClusterState {
     pub hosts: Arc<dyn Hosts>,
     /// Acts on the nodes' processes and disks, wherever they run.
     pub control: Arc<dyn NodeControl>,
+    /// The faults in the network namespaces of the nodes, unless their hosts keep those.
+    pub namespace_faults: NamespaceFaults,
     /// The nodes, including spares, with their processes.
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
     /// Which nodes are members of the cluster, and the membership change in progress.
@@ -87,7 +90,8 @@ impl ClusterState {
             nodes.insert(*id, Arc::new(node));
         }
 
-        Ok(ClusterState { system, hosts, control, nodes, members: Members::new(ids, spares), events })
+        let (members, namespace_faults) = (Members::new(ids, spares), NamespaceFaults::default());
+        Ok(ClusterState { system, hosts, control, namespace_faults, nodes, members, events })
     }
 
     /// Starts every node except the spares. Waits until all of them serve clients and, in a system with leaders, one is

@@ -50,7 +50,7 @@ pub use platforms::docker::{
     ServiceNode,
 };
 #[doc(hidden)]
-pub use platforms::docker::{ComposeRun, compose_files};
+pub use platforms::docker::{ComposeRun, HELPER_COMMAND, compose_files, serve_as_helper};
 pub use platforms::netns::netns_ability;
 #[doc(hidden)]
 pub use platforms::simulated::SimulatedPlatform;

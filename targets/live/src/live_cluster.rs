@@ -18,11 +18,11 @@ use cluster::{
 use history::internal::{self, End};
 use history::{Call, Fault, FaultKind, Link, MessageKind, NodeId, ProcessId, Rng, Time};
 use linux::disk::internal::DiskModel;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
@@ -278,8 +278,12 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn addresses(&self) -> Vec<(NodeId, IpAddr)> {
-        let nodes = self.running.iter().flat_map(|running| running.cluster.nodes.values());
-        nodes.filter_map(|node| Some((node.id(), node.endpoint()?.0.ip()))).collect()
+        let Some(Running { cluster, .. }) = &self.running else { return Vec::new() };
+        let address = |node: &Arc<Node>| {
+            let of_endpoint = node.endpoint()?.0.ip();
+            Some((node.id(), cluster.hosts.address_for_commands(node.id()).unwrap_or(of_endpoint)))
+        };
+        cluster.nodes.values().filter_map(address).collect()
     }
 
     fn spawn_beside_clients(&self, work: Box<dyn FnOnce() + Send>) {
@@ -372,7 +376,7 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         if self.platform.is_local() {
             earlier_runs::remove_leftovers();
         }
-        allow_open_files();
+        crate::process::allow_open_files();
 
         let rng = Rng::new(self.seed);
         self.running = Some(self.set_up(&rng)?);
@@ -416,11 +420,17 @@ impl<G: Platform> Cluster for LiveCluster<G> {
 
     fn inject(&mut self, fault: Fault) -> Result<(), HarnessError> {
         self.check_nodes(&fault)?;
-        let sent = self.running("inject a fault")?.faults.send(fault.into());
+        let running = self.running("inject a fault")?;
+        running.injector.pending.fetch_add(1, Ordering::SeqCst);
+        let sent = running.faults.send(fault.into());
         sent.map_err(|fault| {
             let why = "the task that injects faults has ended; please report this bug";
             HarnessError::new(format!("inject {}", fault.0), why)
         })
+    }
+
+    fn has_pending_faults(&self) -> bool {
+        self.running.as_ref().is_some_and(|running| running.injector.pending.load(Ordering::SeqCst) > 0)
     }
 
     fn next(&mut self, until: Time) -> Result<Option<ClusterEvent>, HarnessError> {
@@ -613,18 +623,5 @@ impl<G> Drop for LiveCluster<G> {
         if let Some(Err(error)) = self.running.take().map(Running::stop) {
             tracing::error!("{error}");
         }
-    }
-}
-
-/// Raises the limit of open files as far as possible. Every client has a connection to every node, and each of those
-/// takes three file descriptors here. The usual soft limit of 1024 is meant for programs that use `select`.
-fn allow_open_files() {
-    let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
-        if soft < hard { setrlimit(Resource::RLIMIT_NOFILE, hard, hard) } else { Ok(()) }
-    });
-    if let Err(error) = raised {
-        tracing::warn!(
-            "cannot raise the limit of open files (RLIMIT_NOFILE), so clients may fail to connect: {error}"
-        );
     }
 }

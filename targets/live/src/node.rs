@@ -572,7 +572,10 @@ impl Node {
             self.state(|state| state.serving.as_ref().filter(|_| state.is(pid)).map(|at| at.control))?;
         let from = std::time::Instant::now();
         let wall_ns = self.run_blocking(|node| node.control.wall_clock(node.config.node)).await.ok()?;
-        let clock = self.read_status(control, Duration::from_millis(150)).await?.clock?;
+        let clock = match self.read_status(control, Duration::from_millis(150)).await?.clock {
+            Some(reported) => reported,
+            None => self.run_blocking(|node| node.hosts.observe_clocks(node.config.node)).await?,
+        };
         Some(ClockSample { from, to: std::time::Instant::now(), host_wall_ns: wall_ns, clock })
     }
 

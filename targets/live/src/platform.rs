@@ -1,10 +1,11 @@
 //! The interfaces of the platforms that nodes run on, and of the hosts of one cluster.
 
 use crate::control::local_control::LocalControl;
+use crate::control::namespaces::NamespaceRequest;
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
-use cluster::{Addresses, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
+use cluster::{Addresses, ClockTimes, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
 use history::internal::{CrashPoint, End, ServiceTraffic};
 use history::{FaultKind, NodeId, Rng, Time};
 use linux::net::internal::{Hit, Rule};
@@ -59,6 +60,12 @@ pub trait Platform {
     /// Whether nodes run on this machine, so that faults need this machine's support.
     fn is_local(&self) -> bool {
         true
+    }
+
+    /// Whether faults can act inside a network namespace of each node.
+    #[doc(hidden)]
+    fn has_node_namespaces(&self) -> bool {
+        self.is_local() && !self.uses_proxies()
     }
 
     /// Whether its hosts have a `Simulation`.
@@ -203,6 +210,30 @@ pub trait Hosts: Send + Sync {
     /// Whether each node is a process of this machine with a network namespace of its own.
     fn has_own_networks(&self) -> bool {
         false
+    }
+
+    /// Executes a request inside the network namespaces of the nodes; `None` if the caller is to open them by their processes.
+    #[doc(hidden)]
+    fn in_namespaces(&self, _: &NamespaceRequest) -> Option<Result<serde_json::Value, String>> {
+        None
+    }
+
+    /// Whether the nodes look names up at a name server, and not in a hosts file.
+    #[doc(hidden)]
+    fn has_name_server(&self) -> bool {
+        false
+    }
+
+    /// Returns what the clocks of a node's processes show, if the hosts observe that in place of the node. May block.
+    #[doc(hidden)]
+    fn observe_clocks(&self, _: NodeId) -> Option<ClockTimes> {
+        None
+    }
+
+    /// Returns the address at which commands of the user reach all ports of a node, if that is not the one of its endpoint.
+    #[doc(hidden)]
+    fn address_for_commands(&self, _: NodeId) -> Option<IpAddr> {
+        None
     }
 
     /// Whether the nodes are external: they ran before the cluster was started and keep running when it is stopped.

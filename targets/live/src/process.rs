@@ -1,7 +1,8 @@
-//! Waits for processes, and signals them with their descendants.
+//! Waits for processes, signals them with their descendants, and raises the limits of this one.
 
 use linux::process;
 use nix::errno::Errno;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
@@ -56,6 +57,19 @@ pub fn tree(pid: Pid) -> Vec<Pid> {
 /// Whether every thread of a process, its group and its descendants is stopped; `None` if there is no such process.
 pub fn is_stopped(pid: Pid) -> Option<bool> {
     process::is_stopped(pid.as_raw().cast_unsigned())
+}
+
+/// Raises the limit of open files as far as possible. Every client has a connection to every node, and each of those
+/// takes three file descriptors here. The usual soft limit of 1024 is meant for programs that use `select`.
+pub fn allow_open_files() {
+    let raised = getrlimit(Resource::RLIMIT_NOFILE).and_then(|(soft, hard)| {
+        if soft < hard { setrlimit(Resource::RLIMIT_NOFILE, hard, hard) } else { Ok(()) }
+    });
+    if let Err(error) = raised {
+        tracing::warn!(
+            "cannot raise the limit of open files (RLIMIT_NOFILE), so clients may fail to connect: {error}"
+        );
+    }
 }
 
 #[cfg(test)]

@@ -44,6 +44,9 @@ pub struct Application {
     /// What the disks keep in a power cut, unless the test selects another model.
     #[doc(hidden)]
     pub disk_model: DiskModel,
+    /// The timeouts of the system, as they were written.
+    #[doc(hidden)]
+    pub timeouts: Vec<String>,
     /// The roles to which clients connect.
     client_roles: Vec<String>,
     /// The roles on which the probe `leader` runs.
@@ -106,6 +109,7 @@ impl Application {
             compose: files.next(),
             compose_overrides: files.collect(),
             disk_model: cluster.disk_model,
+            timeouts: cluster.timeouts.clone(),
             client_roles: Vec::new(),
             leader_roles: Vec::new(),
             placements: processes.iter().map(placement).collect(),

@@ -44,6 +44,9 @@ pub(crate) struct OwnFault {
     /// The command that fills the empty data directory of a node.
     #[serde(default)]
     pub restore: Vec<String>,
+    /// The scenarios in which it exists; empty for all runs.
+    #[serde(default)]
+    pub scenarios: Vec<String>,
 }
 
 /// The state of a fault on each node of one cluster. It is locked during a step, so that no repair overtakes an injection.
@@ -88,7 +91,15 @@ impl Trigger {
 
 impl OwnFaults {
     pub(crate) fn of(definition: &Description) -> OwnFaults {
-        OwnFaults { faults: definition.faults.clone(), triggers: definition.triggers.clone() }
+        OwnFaults {
+            faults: definition
+                .faults
+                .iter()
+                .filter(|fault| definition.is_in(&fault.scenarios))
+                .cloned()
+                .collect(),
+            triggers: definition.triggers.clone(),
+        }
     }
 
     /// Returns the name of each fault, with the words that choose its nodes by default.

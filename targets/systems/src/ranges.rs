@@ -24,6 +24,9 @@ impl TryFrom<Value> for SettingRange {
         let end = |key| u64::try_from(value.get(key)?.as_integer()?).ok();
         match (&value, end("from").zip(end("to"))) {
             (Value::Array(choices), _) if !choices.is_empty() => Ok(SettingRange::Choices(choices.clone())),
+            (Value::String(_) | Value::Integer(_) | Value::Float(_) | Value::Boolean(_), _) => {
+                Ok(SettingRange::Choices(vec![value]))
+            }
             (Value::Table(keys), Some((low, high))) if keys.len() == 2 && low <= high => {
                 Ok(SettingRange::Numbers(low, high))
             }
@@ -88,6 +91,7 @@ mod tests {
     fn every_value_of_a_range_is_drawn_and_no_other() {
         assert_eq!(drawn("v = { from = 0, to = 9 }"), Ok((0..=9).map(|it| it.to_string()).collect()));
         assert_eq!(drawn("v = [true, 'a b']"), Ok(["true", "\"a b\""].map(str::to_owned).into()));
+        assert_eq!(drawn("v = 3"), Ok(["3".to_owned()].into()));
         assert!(drawn("v = { from = 1, to = 9223372036854775807 }").unwrap().len() > 100);
     }
 
@@ -95,7 +99,6 @@ mod tests {
     fn mistakes_are_refused_with_a_remedy() {
         for range in [
             "v = []",
-            "v = 3",
             "v = { from = 2, to = 1 }",
             "v = { from = -1, to = 1 }",
             "v = { from = 1, to = 2, by = 1 }",

@@ -16,11 +16,11 @@ macro_rules! with_program {
 /// The definitions of systems that are part of the program: the name and the TOML text of each.
 pub const SHIPPED_DEFINITIONS: &[(&str, &str)] = &[
     ("consul", include_str!("definitions/consul.toml")),
-    ("etcd", include_str!("definitions/etcd.toml")),
+    with_program!("etcd"),
     with_program!("etcd-admin"),
     ("galera", include_str!("definitions/galera.toml")),
     with_program!("mongodb"),
-    ("nats", include_str!("definitions/nats.toml")),
+    with_program!("nats"),
     ("postgres", include_str!("definitions/postgres.toml")),
     with_program!("rabbitmq"),
     ("redis", include_str!("definitions/redis.toml")),

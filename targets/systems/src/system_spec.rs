@@ -1,7 +1,7 @@
 //! Finds a system by its name, and applies the options of a test to it.
 
 use crate::application::{Application, NODES_OF};
-use crate::description::Description;
+use crate::description::{Description, scenario};
 use crate::shipped::SHIPPED_DEFINITIONS;
 use cluster::HarnessError;
 use protocols::catalog::{self, PROTOCOLS, ProtocolInfo};
@@ -100,7 +100,8 @@ fn with_setting(mut definition: Description, setting: &str) -> Result<Descriptio
 
     let sizes = definition.application().roles.iter().map(|(role, _)| format!("{NODES_OF}{role}"));
     let own = definition.settings.keys().filter(|name| !name.starts_with(NODES_OF));
-    let known: Vec<String> = own.cloned().chain(sizes).collect();
+    let of_scenarios = definition.scenarios.first().map(|_| scenario::SETTING.to_owned());
+    let known: Vec<String> = own.cloned().chain(sizes).chain(of_scenarios).collect();
     if !known.iter().any(|name| name == key) {
         let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
         return Err(format!("{} has no setting {key:?}; its settings: {known}", definition.name));
@@ -110,8 +111,8 @@ fn with_setting(mut definition: Description, setting: &str) -> Result<Descriptio
     let value = definition.for_condition(key, value)?;
     definition.settings.insert(key.to_owned(), value);
 
-    // The size of a role changes which nodes there are.
-    if key.starts_with(NODES_OF) { definition.checked() } else { Ok(definition) }
+    // The size of a role changes which nodes there are, and a scenario which faults.
+    if key.starts_with(NODES_OF) || key == scenario::SETTING { definition.checked() } else { Ok(definition) }
 }
 
 /// Parses `KEY=VALUE`. A value that is no TOML is a text without quotes, and so is one that TOML would change: 3.10 may be a

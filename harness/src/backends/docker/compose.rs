@@ -29,13 +29,13 @@ pub fn cluster(engine: &EngineOptions, request: &Request<'_>) -> Result<Box<dyn 
     };
     let nodes = NodeId::all(request.nodes).into_iter().map(node).collect();
     let (command, file) = (engine.command.clone(), application.compose.clone().unwrap_or_default());
+    let of_helper = engine.for_engine().program.map_or_else(program::find, Ok)?;
 
     processes::cluster(request, program::find()?, StartedBy::Container, |system, count, home, seed| {
-        let run = ComposeRun {
-            platform: ComposePlatform { command, file, nodes, start_timeout: system.start_timeout() },
-            overrides: application.compose_overrides.clone(),
-            logs: Some(request.home.join("nodes/services")),
-        };
+        let platform = ComposePlatform { command, file, nodes, start_timeout: system.start_timeout() };
+        let mut run = ComposeRun::new(platform, of_helper);
+        (run.overrides, run.logs) =
+            (application.compose_overrides.clone(), Some(request.home.join("nodes/services")));
         LiveCluster::with_platform(run, system, count, home, seed)
     })
 }

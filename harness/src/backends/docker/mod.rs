@@ -93,7 +93,10 @@ impl Backend for EngineOptions {
     }
 
     fn examine(&self, request: &Request<'_>, _: Option<u16>) -> Result<Vec<Support>, String> {
-        self.for_engine().check_support()?;
+        // A helper container can do for a Compose file what this process cannot.
+        if request.form() != Some(Form::Compose) {
+            self.for_engine().check_support()?;
+        }
         Support::of(self.create(request))
     }
 

@@ -6,6 +6,7 @@
 use super::answers::{self, Answer};
 use super::look::{Look, is_usual, look};
 use super::progress::ProgressChecks;
+use super::replicas::ReplicaCheck;
 use super::suite::{self, Pass};
 use super::{failed_start, finding, operations, undecided};
 use crate::check::fault_results::fault_attempts;
@@ -13,6 +14,7 @@ use crate::spec::rules::{Check, Method, When, client_variables};
 use checkers::Report;
 use cluster::{Cluster, HarnessError};
 use history::{Event, History, Time};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -35,6 +37,7 @@ pub struct LiveChecks {
     running: Vec<Running>,
     abort: Arc<AtomicBool>,
     jobs: Arc<AtomicUsize>,
+    replicas: Vec<ReplicaCheck>,
     /// The checks that the main loop runs itself.
     pub progress: ProgressChecks,
 }
@@ -66,6 +69,8 @@ struct Looks {
 struct Watch {
     check: Check,
     variables: Variables,
+    /// Whether the addresses in these lead through a helper container, which published ports do not.
+    is_relayed: bool,
     /// An instant, and its time in the history.
     clock: (Instant, Time),
     abort: Arc<AtomicBool>,
@@ -91,13 +96,22 @@ impl LiveChecks {
         failed_start::await_exits(definition);
         failed_start::check(definition, cluster, &directory)?;
 
+        let is_of_helper = |(_, ip): &(_, IpAddr)| ip.is_loopback() || ip.is_multicast();
+        let is_relayed =
+            definition.application().compose.is_some() && cluster.addresses().iter().any(is_of_helper);
         for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
+            if let Method::Replicas(_) = check.method {
+                all.replicas.push(ReplicaCheck::start(check, (definition, &directory), cluster, stop)?);
+                continue;
+            }
+
             let variables = client_variables(definition, &cluster.addresses(), &directory);
             let watch = Watch {
                 check: check.clone(),
                 variables: variables
                     .ok_or_else(|| HarnessError::new("start the checks", "no node is running"))?
                     .in_run(&directory),
+                is_relayed,
                 clock: (Instant::now(), cluster.now()),
                 abort: Arc::clone(&all.abort),
                 violated: Arc::clone(violated),
@@ -148,7 +162,7 @@ impl LiveChecks {
 
     /// Returns whether there are no such checks.
     pub fn is_empty(&self) -> bool {
-        self.running.is_empty() && self.progress.is_empty()
+        self.running.is_empty() && self.replicas.is_empty() && self.progress.is_empty()
     }
 
     /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults were repaired.
@@ -174,7 +188,8 @@ impl LiveChecks {
             looks.error = file.as_ref().err().cloned().or(looks.error);
             looks.report(&running.check, history, cluster)
         };
-        let reports = Vec::from_iter(self.running.iter().map(report));
+        let of_replicas = self.replicas.iter().map(|check| check.finish(history, obstacle, cluster, stop));
+        let reports = Vec::from_iter(self.running.iter().map(report).chain(of_replicas));
         [reports, std::mem::take(&mut self.progress).finish(history, &cluster.serving())].concat()
     }
 }
@@ -236,7 +251,7 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
     let limit = if all(Answer::None) {
         "; no node has answered it"
     } else if all(Answer::Unobserved) {
-        "; whether it reached the nodes can be observed only as root or with --on netns"
+        "; whether it reached the nodes can be observed only as root on their machine, or with --on netns"
     } else if is_shared {
         "; answers to it cannot be told from those to other clients and nodes here"
     } else {
@@ -333,8 +348,11 @@ impl Watch {
         let is_suite = matches!(self.check.method, Method::Suite { .. });
 
         let begin = time(Instant::now());
-        let (look, answer) =
-            if is_suite { answers::during(&self.variables, run) } else { (run(), Answer::Unobserved) };
+        let (look, answer) = if is_suite && !self.is_relayed {
+            answers::during(&self.variables, run)
+        } else {
+            (run(), Answer::Unobserved)
+        };
         let end = time(Instant::now());
 
         (looks.violation, looks.error, looks.is_hollow) = (None, None, matches!(look, Look::Hollow(_)));

@@ -12,6 +12,7 @@ mod look;
 mod model;
 mod operations;
 pub mod progress;
+mod replicas;
 mod suite;
 
 pub use assertions::held as assertions_held;
@@ -87,7 +88,7 @@ pub fn conclude(
     let nothing = History::new();
     let report = |(check, stored): (&Check, Report)| match &check.method {
         _ if check.is_live() => Ok(stored),
-        Method::Progress(..) => Ok(stored),
+        Method::Progress(..) | Method::Replicas(_) => Ok(stored),
         // The data of a valid run is deleted after its checks.
         _ if stored.verdict == Verdict::Valid && look::empty_data(check, &variables).is_some() => Ok(stored),
         Method::Log(pattern) => {

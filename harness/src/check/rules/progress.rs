@@ -6,7 +6,7 @@ use super::{finding, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
 use history::{History, NodeId, Time};
-use regex::bytes::Regex;
+use regex::bytes::{Regex, RegexBuilder};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -63,7 +63,9 @@ impl ProgressChecks {
         };
         let rule = |check: &Check| {
             let Method::Progress(pattern, nodes) = &check.method else { return None };
-            Some((check.clone(), Regex::new(pattern).ok()?, nodes.iter().map(log).collect()))
+            // As `LogPattern` has built it when the definition was read.
+            let pattern = RegexBuilder::new(pattern).unicode(false).build().ok()?;
+            Some((check.clone(), pattern, nodes.iter().map(log).collect()))
         };
         let has_suite = checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
         ProgressChecks { rules: checks.iter().filter_map(rule).collect(), has_suite, quiet: None }
@@ -83,11 +85,28 @@ impl ProgressChecks {
         for (check, pattern, logs) in &mut self.rules {
             for log in logs.iter_mut().filter(|log| log.since == 0) {
                 let count = log.read(pattern);
-                *if is_first { &mut log.before } else { &mut log.since } = count;
+                *if is_first { &mut log.before } else { &mut log.since } += count;
                 is_waiting |= log.since == 0 && now.since(begin) < check.within;
             }
         }
         is_waiting
+    }
+
+    /// Returns whether a node that has worked before has let its time pass without any work.
+    pub fn is_stuck(&self) -> bool {
+        let has_idle = |(check, _, logs): &(Check, Regex, Vec<Log>)| {
+            self.quiet.is_some_and(|(begin, end)| end.since(begin) >= check.within)
+                && logs.iter().any(|log| log.since == 0 && log.before > 0)
+        };
+        self.rules.iter().any(has_idle)
+    }
+
+    /// Records that a fault begins. After its repair, each node must show its work anew.
+    pub fn record_fault(&mut self) {
+        self.quiet = None;
+        for log in self.rules.iter_mut().flat_map(|(.., logs)| logs) {
+            log.before += std::mem::take(&mut log.since);
+        }
     }
 
     /// Returns the report of each check. `serving` are the nodes that run now.
@@ -120,7 +139,8 @@ impl ProgressChecks {
         if waited < check.within {
             return Err("the run ended early".to_owned());
         }
-        if successes < OPERATIONS_PER_NODE * logs.len() && !self.has_suite {
+        let has_load = successes >= OPERATIONS_PER_NODE * logs.len();
+        if !has_load && !self.has_suite {
             return Err(format!(
                 "only {successes} operations succeeded after the last repair; raise --rate or `within`"
             ));
@@ -135,7 +155,9 @@ impl ProgressChecks {
             _ => {
                 let anomalies = stuck
                     .iter()
-                    .map(|log| anomaly(check, log, (begin, waited), successes, history))
+                    .map(|log| {
+                        anomaly(check, log, (begin, waited), Some(successes).filter(|_| has_load), history)
+                    })
                     .collect();
                 let names = Vec::from_iter(stuck.iter().map(|log| log.node.to_string())).join(", ");
                 Ok(Report::invalid(&check.name, format!("no work after the last repair: {names}"), anomalies))
@@ -148,12 +170,16 @@ fn anomaly(
     check: &Check,
     log: &Log,
     (begin, waited): (Time, Duration),
-    successes: usize,
+    successes: Option<usize>,
     history: &History,
 ) -> checkers::Anomaly {
+    let load = match successes {
+        Some(successes) => format!(", in which {successes} operations succeeded."),
+        None => ". Tribunal cannot see whether the test suite gave it any work in that time.".to_owned(),
+    };
     let story = format!(
         "{} is running, but has stopped working. Its log has {} matching lines up to the last repair at {begin}, and none in the \
-         {:.0} s after it, in which {successes} operations succeeded.",
+         {:.0} s after it{load}",
         log.node,
         log.before,
         waited.as_secs_f64()

@@ -16,9 +16,9 @@ const LISTS: [(&str, &str); 2] = [("nemesis", ","), ("compose", ":")];
 pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = words.into_iter().collect();
     let program = super::command();
-    let command = words
-        .get(1)
-        .and_then(|name| program.find_subcommand(if name == "up" { "test".as_ref() } else { &**name }));
+    let command = words.get(1).and_then(|name| {
+        program.find_subcommand(if name == "up" || name == "steps" { "test".as_ref() } else { &**name })
+    });
     let is_rewritten =
         |command: &&Command| !command.is_hide_set() && !["fault", "maelstrom"].contains(&command.get_name());
     let Some(command) = command.filter(is_rewritten) else { return words };

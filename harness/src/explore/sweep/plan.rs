@@ -2,7 +2,7 @@
 
 use super::shard;
 use crate::spec::syntax::Syntax;
-use crate::spec::{Target, TestSpec, compose, passwords, programs};
+use crate::spec::{Target, TestSpec, compose, passwords, programs, scenario};
 use cluster::HarnessError;
 use history::formats::decode_text;
 use history::internal::{Access, CallTrigger};
@@ -14,6 +14,7 @@ use std::env;
 use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use systems::internal::SystemSpec;
 
 /// The largest number of tests.
 const MAX_TESTS: u64 = 10_000_000;
@@ -243,7 +244,10 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
     };
     let all = args.bugs.iter().any(|name| name == ALL_BUGS);
     if !args.systems.is_empty() && !all {
-        return Ok(vec![Combination { systems: args.systems.clone(), ..of_system("", args.bugs.clone()) }]);
+        return Ok(by_scenario(Combination {
+            systems: args.systems.clone(),
+            ..of_system("", args.bugs.clone())
+        }));
     }
 
     let bugs: Vec<Bug> = match all {
@@ -275,6 +279,48 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
         true => Err(HarnessError::new("use --bug all", "these systems have no known bugs")),
         false => Ok(combinations),
     }
+}
+
+/// Gives each scenario of the systems a combination of its own, unless the options say what to test. A scenario's faults may be too
+/// harsh for other nodes or settings than its own.
+fn by_scenario(mut all: Combination) -> Vec<Combination> {
+    let has = |flag: &&str| all.options.iter().any(|option| option.split('=').next() == Some(flag));
+    let choices = [
+        "--nodes",
+        "--set",
+        "--client-option",
+        "--workload",
+        "-w",
+        "--expect",
+        "--nemesis",
+        "--nemesis-file",
+        "--plan",
+        "--operations",
+        "--",
+    ];
+    if !has(&SWARM) || choices.iter().any(has) || !all.workloads.is_empty() || !all.bugs.is_empty() {
+        return vec![all];
+    }
+
+    let words = Vec::from_iter(all.options.iter().flat_map(|option| option.splitn(2, '=')));
+    let on = words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1].to_owned());
+    let mut combinations = Vec::new();
+    for system in std::mem::take(&mut all.systems) {
+        let scenarios = match systems::internal::find(&system) {
+            Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on.as_deref()),
+            _ => Vec::new(),
+        };
+        let of_scenario = |further: &Vec<String>| Combination {
+            systems: vec![system.clone()],
+            options: [&further[..], &all.options].concat(),
+            ..all.clone()
+        };
+        combinations.extend(scenarios.iter().map(of_scenario));
+        all.systems.extend(scenarios.is_empty().then_some(system));
+    }
+
+    combinations.extend(Some(all).filter(|others| !others.systems.is_empty()));
+    combinations
 }
 
 impl Combination {

@@ -7,6 +7,7 @@
 mod bodies;
 mod cause;
 mod columns;
+mod hits;
 mod leases;
 mod node_states;
 
@@ -143,6 +144,7 @@ impl ReportPage {
             "anomalies": anomalies(self, analysis, history, window, columns),
             "cause": self.run.as_deref().and_then(Cause::read).and_then(|it| cause::shown(&it)),
             "traffic": self.run.as_deref().map(traffic::read).unwrap_or_default(),
+            "hits": self.run.as_deref().map(|run| hits::rows(run, history)).unwrap_or_default(),
             "timeless": window.is_timeless,
             "more": found.saturating_sub(MAX_ANOMALIES),
         })

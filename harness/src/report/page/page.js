@@ -773,7 +773,17 @@ function tables() {
         make("td", {}, fault.fault), make("td", {}, fault.result), make("td", {}, fault.evidence))))));
   const logs = meta.logs.length && make("div", {}, make("h2", {}, "Logs of the nodes"), make("p", { class: "soft", id: "lines" }),
     make("div", { class: "scroll" }, make("table", { class: "events", id: "logs" })), make("p", { class: "soft" }, "Times are those of the nodes' own clocks."));
-  return make("section", {}, logs || "", make("h2", {}, "Checkers"), reports, faults ? make("h2", {}, "Faults") : "", faults || "", traffic());
+  return make("section", {}, logs || "", make("h2", {}, "Checkers"), reports, faults ? make("h2", {}, "Faults") : "", faults || "", hits(), traffic());
+}
+
+/** Returns the table of the requests that faults have hit, if there are any. */
+function hits() {
+  if (!meta.hits.length) return "";
+  const rows = meta.hits.map((it) => make("tr", { tabindex: 0, onclick: () => show(it.until - 5, it.until + 0.5) },
+    make("td", { class: "number" }, `${it.until.toFixed(3)} s`), make("td", {}, it.caller === null ? "clients" : nameOf(it.caller)),
+    make("td", {}, `${nameOf(it.server)}:${it.port}`), make("td", { class: "number" }, String(it.count)), make("td", {}, it.request)));
+  const head = make("tr", {}, ["repaired at", "from", "to", "hits", "request"].map((name) => make("th", {}, name)));
+  return make("details", { id: "hits" }, make("summary", {}, "The requests that faults have hit"), make("div", { class: "scroll" }, make("table", {}, head, rows)));
 }
 
 /** Returns the table of the connections and bytes between the nodes, if they were observed. */

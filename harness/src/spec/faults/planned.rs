@@ -1,6 +1,6 @@
 //! Draws the plan of a run from the faults that were requested and those that its cluster supports.
 
-use super::requested::{RequestedFaults, with_hint};
+use super::requested::{RequestedFaults, faults_of_scenario, with_hint};
 use super::tolerated::{
     crash_loops, documented_faults, is_application, is_default, left_out, obstacle, tolerated_faults,
 };
@@ -106,7 +106,8 @@ impl FaultPlanner<'_> {
             interval: schedule.interval,
             missing,
             left_out: self.left_out(requested)?,
-            optional: matches!(requested, RequestedFaults::Tolerated),
+            optional: matches!(requested, RequestedFaults::Tolerated)
+                || self.spec.swarm && self.has_faults_of_scenario(),
             order: schedule.order,
             extensible: is_open.then(|| for_extension(schedule)),
         })
@@ -163,7 +164,9 @@ impl FaultPlanner<'_> {
         };
         check_leader(system, schedule.requests())?;
 
-        let mut schedule = match spec.swarm {
+        // A scenario may list the faults that a bug needs together, and a swarm would seldom keep all of them.
+        let takes_all = self.has_faults_of_scenario() && rng.split("whole scenario").coin(0.6);
+        let mut schedule = match spec.swarm && !takes_all {
             // A nemesis file has its own times.
             true if spec.faults.is_written() => schedule.swarm(&support.messages, rng),
             true => schedule.swarm_with_races(&support.messages, !spec.on.properties().is_simulated, rng),
@@ -172,6 +175,10 @@ impl FaultPlanner<'_> {
         // A swarm may add a fault that needs a leader.
         schedule.retain(|fault| !fault.needs_leader() || system.reports_leader());
         Ok(schedule)
+    }
+
+    fn has_faults_of_scenario(self) -> bool {
+        faults_of_scenario(self.spec, self.system).is_some()
     }
 
     fn draw(self, schedule: &Schedule, rng: &Rng) -> Result<Plan, HarnessError> {
@@ -256,5 +263,7 @@ impl FaultPlanner<'_> {
 /// Returns the schedule from which a main phase is extended. Each fault that has not taken effect then comes by itself.
 fn for_extension(mut schedule: Schedule) -> Schedule {
     schedule.faults.append(&mut schedule.last);
-    Schedule { order: Order { together: schedule.order.together, ..Order::default() }, ..schedule }
+    // In a plan, `paced` keeps faults from overlapping.
+    let Order { together, paced, sparse, .. } = schedule.order;
+    Schedule { order: Order { together, paced: paced && sparse, ..Order::default() }, ..schedule }
 }

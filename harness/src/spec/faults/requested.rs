@@ -2,7 +2,7 @@
 
 use super::registry;
 use crate::backends::interface::Disks;
-use crate::spec::{Faults, Input, TestSpec, suggest};
+use crate::spec::{Faults, Input, TestSpec, scenario, suggest};
 use cluster::HarnessError;
 use history::internal::{Kind, Trigger};
 use history::{MessageKind, Rng};
@@ -23,6 +23,13 @@ pub enum RequestedFaults {
     Plan(Plan),
 }
 
+/// Returns the name of a test's scenario and its list of faults, if the test gets those.
+pub(super) fn faults_of_scenario<'s>(spec: &TestSpec, system: &'s SystemSpec) -> Option<(&'s str, String)> {
+    let scenario = scenario::of(system).filter(|_| spec.faults == Faults::Default)?;
+    let faults = scenario.faults.as_ref()?;
+    Some((&scenario.name, if faults.is_empty() { "none".to_owned() } else { faults.join(",") }))
+}
+
 impl RequestedFaults {
     /// Parses the faults of a test with this number of nodes. `rng` chooses what the steps of a plan leave open.
     ///
@@ -35,6 +42,12 @@ impl RequestedFaults {
         rng: &Rng,
     ) -> Result<RequestedFaults, HarnessError> {
         let listed = |file| RequestedFaults::Listed(Box::new(file));
+        if let Some((name, list)) = faults_of_scenario(spec, system) {
+            let failed =
+                |error| HarnessError::new(format!("use `faults` of the scenario {name}"), with_hint(&error));
+            return registry(system).parse_list(&list).map(|list| listed(list.into())).map_err(failed);
+        }
+
         match &spec.faults {
             Faults::Default if spec.swarm => Ok(RequestedFaults::Tolerated),
             Faults::Default => Ok(RequestedFaults::Default),

@@ -163,3 +163,27 @@ fn a_swarm_equals_the_faults_that_it_chose() {
     let among = [FaultKind::Kill, FaultKind::Pause];
     assert!(fixed.basic_kinds().iter().all(|kind| among.contains(kind)), "{:?}", fixed.kinds);
 }
+
+#[test]
+fn partitions_last_about_as_long_as_a_timeout_that_the_definition_names() {
+    let directory = tempfile::tempdir().unwrap();
+    let planned = |timeouts: &str| {
+        let file = directory.path().join("idle.toml");
+        let text = format!(
+            r#"name = "idle"
+            cluster.timeouts = {timeouts}
+            guarantees.faults = ["partition"]
+            process = [{{ name = "idle", start = ["sleep", "600"] }}]"#
+        );
+        std::fs::write(&file, text).unwrap();
+        planned_for(file.to_str().unwrap(), &["--time-limit", "300s"], 1)
+    };
+
+    let steps = planned(r#"["200ms"]"#).unwrap().plan.0;
+    let lasting = Vec::from_iter(steps.chunks_exact(2).map(|pair| pair[1].at.since(pair[0].at)));
+    let around = Duration::from_millis(160)..=Duration::from_millis(260);
+    assert!(lasting.len() > 5 && lasting.iter().all(|time| around.contains(time)), "{lasting:?}");
+
+    let refused = planned(r#"["1h"]"#).unwrap_err().to_string();
+    assert!(refused.contains("`timeouts`") && refused.contains("between 10ms and 10m"), "{refused}");
+}

@@ -6,9 +6,10 @@ use cluster::HarnessError;
 use cluster::internal::FaultSupport;
 use history::internal::Kind;
 use history::{FaultKind, NodeId};
-use nemesis::Selector;
-use nemesis::internal::{Effect, FAULT_TYPES, Intent, Need, Request, describe};
+use nemesis::internal::{Effect, FAULT_TYPES, Intent, Need, NumberRange, Request, Setting, describe};
+use nemesis::{DurationRange, Selector};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use systems::internal::SystemSpec;
 
 /// The default faults, as far as the system tolerates them and the target supports them.
@@ -21,7 +22,11 @@ pub(super) fn is_default(kind: &Kind) -> bool {
 }
 
 /// What every application meets besides: a request has taken effect, and its reply is lost or late.
-const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:delay-reply:share=4%:lasting=5s,connection:reset:all";
+const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:delay-reply:share=4%:lasting=10s,connection:reset:all";
+
+/// The limits of the timeouts that a definition can name.
+const SHORTEST_TIMEOUT: Duration = Duration::from_millis(10);
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns whether a system has servers of several roles, and does not say which faults it tolerates.
 pub(super) fn is_application(system: &SystemSpec) -> bool {
@@ -63,7 +68,49 @@ pub(super) fn documented_faults(
     let further = further.transpose().map_err(failed)?.map(|further| further.or_all(&[]).to_vec());
     let supported =
         further.into_iter().flatten().filter(|request| support.check(&request.intent.kind).is_ok());
-    Ok(selection.or_all(&all).iter().cloned().chain(supported).collect())
+    around_timeouts(system, selection.or_all(&all).iter().cloned().chain(supported))
+}
+
+/// Makes partitions, pauses and late replies last from a little less to a little more than the timeouts of a system, if it names any.
+fn around_timeouts(
+    system: &SystemSpec,
+    faults: impl Iterator<Item = Request>,
+) -> Result<Vec<Request>, HarnessError> {
+    let range = |text: &String| match nemesis::duration(text)? {
+        timeout if (SHORTEST_TIMEOUT..=LONGEST_TIMEOUT).contains(&timeout) => {
+            Ok([8, 13].map(|tenths| timeout.as_millis() as u64 * tenths / 10))
+        }
+        _ => Err(format!("{text:?} is not between 10ms and 10m")),
+    };
+    let ranges = system.application().timeouts.iter().map(range).collect::<Result<Vec<_>, String>>();
+    let ranges = ranges
+        .map_err(|why| HarnessError::new(format!("use `timeouts` in [cluster] of {}", system.name()), why))?;
+
+    let timed = |fault: Request| {
+        let (intent, lasting) = (&fault.intent, |low, high| {
+            Some(DurationRange { low: Duration::from_millis(low), high: Duration::from_millis(high) })
+        });
+        let delay = intent.description.parameter("delay").filter(|_| intent.variant_name() == "delay-reply");
+        let is_outage = [FaultKind::Partition, FaultKind::Pause].iter().any(|kind| intent.kind == *kind)
+            && fault.lasting.is_none();
+
+        let with_range = |&[low, high]: &[u64; 2]| match delay {
+            // The repair ends all delays.
+            Some(delay) => {
+                let intent = intent
+                    .clone()
+                    .with(delay, Setting::Numbers(NumberRange { low: low as i64, high: high as i64 }));
+                Request { intent, lasting: lasting(2 * high, 2 * high), ..fault.clone() }
+            }
+            None => Request { lasting: lasting(low, high), ..fault.clone() },
+        };
+        if ranges.is_empty() || delay.is_none() && !is_outage {
+            vec![fault.clone()]
+        } else {
+            ranges.iter().map(with_range).collect()
+        }
+    };
+    Ok(faults.flat_map(timed).collect())
 }
 
 /// Returns the faults that a system documents to tolerate and the cluster supports. Damage to data is never among them, because even a

@@ -134,7 +134,16 @@ impl fmt::Display for OpenFault {
             let links =
                 serde_json::from_value::<Vec<Link>>(value.clone()).ok().filter(|links| !links.is_empty());
             let links = links.map(|links| Vec::from_iter(links.iter().map(Link::to_string)).join(" "));
-            let value = links.or(value.as_str().map(str::to_owned)).unwrap_or_else(|| value.to_string());
+            // These two have the same unit in all kinds of faults.
+            let with_unit = match (&**name, value.as_u64()) {
+                ("share", Some(permille)) => Some(format!("{} %", permille as f64 / 10.0)),
+                ("delay", Some(milliseconds)) => Some(format!("{milliseconds} ms")),
+                _ => None,
+            };
+            let value = links
+                .or(with_unit)
+                .or(value.as_str().map(str::to_owned))
+                .unwrap_or_else(|| value.to_string());
             write!(f, "{} {name} {value}", if place == 0 { ":" } else { "," })?;
         }
         Ok(())

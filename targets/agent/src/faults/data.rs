@@ -1,5 +1,6 @@
 //! The data directory of a node, and the corruption and rollback of its files.
 
+use history::wildcards::matches_pattern;
 use history::{FileCorruption, Rng};
 use linux::disk::{self, DiskError};
 use std::fs;
@@ -72,7 +73,7 @@ impl DataDirectory {
         match damage {
             FileCorruption::FlipBit { file } => {
                 let path = match file {
-                    Some(file) => self.file(file)?,
+                    Some(file) => self.file(file, seed)?,
                     None => any_byte(files(&self.0), seed)?,
                 };
                 let disk::FlippedBit { offset, bit } = disk::flip_bit(&path, seed).map_err(describe)?;
@@ -80,7 +81,7 @@ impl DataDirectory {
             }
             FileCorruption::Rot { file } => {
                 let path = match file {
-                    Some(file) => self.file(file)?,
+                    Some(file) => self.file(file, seed)?,
                     None => self.any_for_rot(seed)?,
                 };
                 let length = fs::metadata(&path).map_err(|why| format!("{}: {why}", path.display()))?.len();
@@ -99,7 +100,7 @@ impl DataDirectory {
             }
             FileCorruption::Truncate { file, permille } => {
                 let path = match file {
-                    Some(file) => self.file(file)?,
+                    Some(file) => self.file(file, seed)?,
                     None => self.last_written()?,
                 };
                 let length = fs::metadata(&path).map_err(|why| format!("{}: {why}", path.display()))?.len();
@@ -130,8 +131,8 @@ impl DataDirectory {
         disk::restore(&self.0.with_file_name(BEFORE), &self.0).map_err(describe)
     }
 
-    /// Returns the path of a named file, which must be in the data directory.
-    fn file(&self, named: &str) -> Result<PathBuf, String> {
+    /// Returns the path of a named file, which must be in the data directory. Of the files that fit a name with `*`, the seed chooses one.
+    fn file(&self, named: &str, seed: u64) -> Result<PathBuf, String> {
         let path = Path::new(named);
         if !path.components().all(|part| matches!(part, Component::Normal(_))) {
             return Err(format!(
@@ -139,8 +140,21 @@ impl DataDirectory {
             ));
         }
 
+        let mut path = self.0.join(path);
+        if named.contains('*') && !path.exists() {
+            let fits = |path: &Path| {
+                path.strip_prefix(&self.0).is_ok_and(|name| matches_pattern(named, &name.to_string_lossy()))
+            };
+            let fitting =
+                Vec::from_iter(files(&self.0).into_iter().map(|file| file.path).filter(|path| fits(path)));
+            path = Rng::new(seed)
+                .split("file")
+                .pick(&fitting)
+                .cloned()
+                .ok_or_else(|| format!("no file with data fits {named}"))?;
+        }
+
         // What a link outside leads to may not be the node's, and the snapshot has only the link.
-        let path = self.0.join(path);
         match (path.canonicalize(), self.0.canonicalize()) {
             (Ok(file), Ok(data)) if !file.starts_with(&data) => Err(format!(
                 "{named} is not below the node's data directory: a link leads to {}",
@@ -208,6 +222,21 @@ fn files(directory: &Path) -> Vec<DataFile> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_pattern_selects_each_file_that_fits_it_and_no_other() {
+        let place = tempfile::tempdir().unwrap();
+        fs::create_dir(place.path().join("snap")).unwrap();
+        ["snap/1.db", "snap/2.db", "snap/3.tmp", "4.db"]
+            .iter()
+            .for_each(|name| fs::write(place.path().join(name), "x").unwrap());
+
+        let data = DataDirectory::at(place.path().to_owned());
+        let chosen =
+            std::collections::BTreeSet::from_iter((0..20).map(|seed| data.file("snap/*.db", seed).unwrap()));
+        assert_eq!(chosen, ["snap/1.db", "snap/2.db"].map(|name| place.path().join(name)).into());
+        assert!(data.file("*.wal", 1).unwrap_err().contains("no file with data fits *.wal"));
+    }
 
     #[test]
     fn rot_hits_every_file_that_is_long_enough() {

@@ -22,6 +22,7 @@ mod input_filter_check;
 mod isolated_process;
 mod links;
 mod message;
+mod names;
 mod namespace;
 mod netlink;
 mod offload;
@@ -30,6 +31,7 @@ pub(crate) mod requests;
 mod routes;
 mod silence;
 mod table;
+mod tap;
 mod tcp_sockets;
 mod user;
 mod virtual_network;
@@ -56,6 +58,7 @@ pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 #[doc(hidden)]
 pub mod internal {
     pub use super::isolated_process::replace_file;
+    pub use super::names::{NameFault, NameTap, Query};
     pub use super::requests::{
         Filter, Hit, Protocol, Request, RequestTap, Rule, Tamperer, Tampering, recognise,
     };

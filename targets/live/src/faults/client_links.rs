@@ -1,24 +1,15 @@
 //! Cuts the links between clients and nodes, by a packet filter in the network namespace of each node.
 
 use super::Injector;
-use super::namespaces::{clients_of, network_of};
+use super::namespaces::in_namespaces;
+use crate::control::namespaces::NamespaceRequest;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
 use crate::platform::PORTS;
 use history::internal::End;
 use history::{Link, NodeId};
-use linux::net::ClientFilter;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
-
-/// The links of clients that are or were cut.
-#[derive(Default)]
-pub struct ClientLinks {
-    cut: BTreeSet<Link>,
-    filters: BTreeMap<NodeId, ClientFilter>,
-    /// The packets that earlier filters have dropped.
-    dropped: BTreeMap<Link, u64>,
-}
 
 /// All links of a cluster: those between its nodes, and those of its clients.
 pub struct AllLinks<'c>(pub &'c Injector);
@@ -37,7 +28,7 @@ fn node_of(link: &Link) -> Option<NodeId> {
 }
 
 impl AllLinks<'_> {
-    fn state(&self) -> MutexGuard<'_, ClientLinks> {
+    fn cut(&self) -> MutexGuard<'_, BTreeSet<Link>> {
         self.0.client_links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -46,21 +37,9 @@ impl AllLinks<'_> {
     /// # Errors
     /// If the kernel refuses, or the node has no namespace of its own.
     pub fn refresh(&self, node: NodeId) -> Result<(), String> {
-        let mut state = self.state();
-        if let Some(mut old) = state.filters.remove(&node) {
-            let dropped = links_of(node).into_iter().zip(old.dropped().unwrap_or_default());
-            dropped.for_each(|(link, count)| *state.dropped.entry(link).or_default() += count);
-        }
-        let cuts = links_of(node).map(|link| state.cut.contains(&link));
-        let failed = |why: String| format!("cannot cut {node} off from its clients: {why}");
-        if cuts != [false; 2]
-            && let Some(network) = network_of(&self.0.cluster, node).map_err(|why| failed(why.to_string()))?
-        {
-            let clients = clients_of(&network).map_err(|why| failed(why.to_string()))?;
-            let filter = ClientFilter::install(&network, &clients, cuts, PORTS.control);
-            state.filters.insert(node, filter.map_err(|why| failed(why.to_string()))?);
-        }
-        Ok(())
+        let cuts = links_of(node).map(|link| self.cut().contains(&link));
+        in_namespaces(&self.0.cluster, NamespaceRequest::CutClients { node, cuts, spared: PORTS.control })
+            .map_err(|why| format!("cannot cut {node} off from its clients: {why}"))
     }
 }
 
@@ -72,10 +51,7 @@ impl Network for AllLinks<'_> {
     fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
         let mut links = self.0.cluster.hosts.network().links_where(which);
         links.extend(
-            self.state()
-                .cut
-                .iter()
-                .filter(|_| which(LinkCondition { cut: true, ..LinkCondition::default() })),
+            self.cut().iter().filter(|_| which(LinkCondition { cut: true, ..LinkCondition::default() })),
         );
         links
     }
@@ -86,10 +62,10 @@ impl Network for AllLinks<'_> {
             links.iter().partition(|link| needs_filter && node_of(link).is_some());
         self.0.cluster.hosts.network().change(&others, change)?;
         for link in &of_clients {
-            let mut state = self.state();
-            let mut condition = LinkCondition { cut: state.cut.remove(link), ..LinkCondition::default() };
+            let mut cut = self.cut();
+            let mut condition = LinkCondition { cut: cut.remove(link), ..LinkCondition::default() };
             change(&mut condition);
-            state.cut.extend(condition.cut.then_some(*link));
+            cut.extend(condition.cut.then_some(*link));
         }
         let nodes: BTreeSet<NodeId> = of_clients.iter().filter_map(node_of).collect();
         nodes.into_iter().map(|node| self.refresh(node)).fold(Ok(()), Result::and)
@@ -101,21 +77,11 @@ impl Network for AllLinks<'_> {
         }
 
         let others: Vec<Link> = links.iter().copied().filter(|link| node_of(link).is_none()).collect();
-        let (mut others, mut state) =
-            (self.0.cluster.hosts.network().counts(&others)?.into_iter(), self.state());
+        let mut others = self.0.cluster.hosts.network().counts(&others)?.into_iter();
         let count = |link: &Link| {
             let Some(node) = node_of(link) else { return Ok(others.next().unwrap_or_default()) };
-            let now = state
-                .filters
-                .get_mut(&node)
-                .map(ClientFilter::dropped)
-                .transpose()
-                .map_err(|why| why.to_string())?;
-            let before = state.dropped.get(link).copied().unwrap_or_default();
-            Ok(LinkCounts {
-                dropped: before + now.unwrap_or_default()[usize::from(link.from == node)],
-                ..LinkCounts::default()
-            })
+            let dropped: [u64; 2] = in_namespaces(&self.0.cluster, NamespaceRequest::ClientDrops(node))?;
+            Ok(LinkCounts { dropped: dropped[usize::from(link.from == node)], ..LinkCounts::default() })
         };
         links.iter().map(count).collect()
     }

@@ -1,15 +1,15 @@
 //! Faults of whole TCP connections. A reset counts as installed if the kernel has destroyed at least one socket.
 
-use super::namespaces::network_of;
+use super::namespaces::{in_namespaces, view};
 use super::tampering::{self, Scope};
-use super::{Injector, Mechanism, PendingResult, at_once, conclusion, requests};
+use super::{Injector, Mechanism, PendingResult, at_once, conclusion, lasting, requests};
 use crate::cluster_state::ClusterState;
-use crate::network::local_addresses;
+use crate::control::namespaces::NamespaceRequest;
 use crate::node::ProcessState;
 use crate::platform::PORTS;
 use history::internal::{End, FaultResult, OpenFault};
 use history::{NodeId, fact};
-use linux::net::internal::{Tampering, TcpSockets};
+use linux::net::internal::Tampering;
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::net::IpAddr;
@@ -19,13 +19,23 @@ pub const CONNECTIONS: Mechanism = Mechanism {
     kind: KIND,
     check: tampering::check,
     inject,
-    repair: |injector| requests::repair(injector, KIND),
+    repair: |injector| lasting::repair(injector, KIND, requests::WHAT_IS_HIT),
 };
 
 const KIND: &str = "connection";
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
     let reset = || reset_all(&injector.cluster, &fault).map(at_once);
+    let needs_queue =
+        ["refuse", "stall", "half-open"].contains(&fault.variant.as_deref().unwrap_or_default());
+    if let Err(why) = tampering::check_queue(
+        needs_queue
+            && injector.cluster.hosts.starts_children()
+            && injector.cluster.hosts.simulation().is_none(),
+    ) {
+        return at_once(FaultResult::Skipped(why));
+    }
+
     let result = match fault.variant.as_deref() {
         Some("refuse") => requests::begin(injector, &fault, Tampering::Refuse),
         Some("stall") => requests::begin(injector, &fault, Tampering::Stall),
@@ -86,28 +96,14 @@ fn reset(
             .transpose()?);
     }
 
-    let Some(network) = network_of(cluster, node)? else { return Ok(None) };
-    let mut addresses: BTreeSet<IpAddr> = scope.addresses(others).into_iter().map(IpAddr::from).collect();
+    let Some(network) = view(cluster, node)? else { return Ok(None) };
+    let mut peers: BTreeSet<IpAddr> = scope.addresses(others).into_iter().map(IpAddr::from).collect();
     // A scope has no addresses of IPv6, whose resets are not dropped.
     for other in others.iter().filter_map(|end| end.node()).filter(|_| !accepted_only) {
-        addresses.extend(
-            network_of(cluster, other)?
-                .map(|it| it.inside(local_addresses))
-                .transpose()?
-                .transpose()?
-                .unwrap_or_default(),
-        );
+        peers.extend(view(cluster, other)?.into_iter().flat_map(|network| network.addresses));
     }
 
     // The harness reads the status of the node over one port, and no fault affects that.
-    let ports = accepted_only.then(|| scope.ports(&network)).transpose()?;
-    let has_port = |port: u16| ports.as_ref().map_or(port != PORTS.control, |ports| ports.contains(&port));
-
-    let (mut sockets, mut count) = (TcpSockets::of(&network)?, 0);
-    for socket in sockets.all()? {
-        let is_chosen =
-            socket.peer().is_some_and(|peer| addresses.contains(&peer)) && has_port(socket.port());
-        count += usize::from(is_chosen && sockets.destroy(&socket)?);
-    }
-    Ok(Some(count))
+    let ports = accepted_only.then(|| scope.ports(&network));
+    Ok(in_namespaces(cluster, NamespaceRequest::Reset { node, peers, ports, spared: PORTS.control })?)
 }

@@ -1,16 +1,17 @@
 //! The state of the faults in a running cluster.
 
-use super::client_links::ClientLinks;
 use super::clocks::ClockFaults;
 use super::crash_points::CrashPoints;
 use super::data_corruption::DataCorruption;
 use super::disks::LossyDisks;
+use super::lasting::LastingFaults;
 use super::own::OwnFaults;
-use super::requests::RequestFaults;
 use super::resource_limits::ResourceLimits;
 use crate::cluster_state::ClusterState;
 use cluster::HarnessError;
-use history::Rng;
+use history::{Link, Rng};
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 
 /// A cluster with the faults that are in force in it: what a repair must undo, and what a restarted node gets again.
@@ -26,9 +27,11 @@ pub struct Injector {
     /// Limits the nodes' resources.
     pub resource_limits: ResourceLimits,
     /// The links of clients that are cut.
-    pub client_links: Mutex<ClientLinks>,
-    /// The faults of requests and connections that are in force.
-    pub requests: RequestFaults,
+    pub client_links: Mutex<BTreeSet<Link>>,
+    /// The faults of requests, connections and names that are in force.
+    pub lasting: LastingFaults,
+    /// The number of faults and repairs that were requested and are not in force yet.
+    pub pending: AtomicUsize,
     /// The system calls for which faults wait.
     pub crash_points: CrashPoints,
     /// The faults of the user that are not repaired yet.
@@ -48,7 +51,8 @@ impl Injector {
             data_corruption: DataCorruption::new(Arc::clone(&control), rng.split("damages")),
             resource_limits: ResourceLimits::new(control),
             client_links: Mutex::default(),
-            requests: RequestFaults::default(),
+            lasting: LastingFaults::default(),
+            pending: AtomicUsize::new(0),
             crash_points: CrashPoints::default(),
             own_faults: Mutex::default(),
             pausing: Arc::default(),

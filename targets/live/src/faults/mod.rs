@@ -11,8 +11,10 @@ mod crash_points;
 mod data_corruption;
 pub(crate) mod disks;
 mod injector;
+mod lasting;
 mod links;
 mod members;
+mod names;
 mod namespaces;
 pub(crate) mod own;
 pub mod processes;
@@ -32,6 +34,7 @@ use history::{Fault as Basic, FaultKind};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
@@ -51,7 +54,8 @@ pub struct Mechanism {
 }
 
 /// The mechanism for each such kind.
-pub const MECHANISMS: &[Mechanism] = &[connections::CONNECTIONS, requests::REQUESTS, thread_pauses::PAUSES];
+pub const MECHANISMS: &[Mechanism] =
+    &[connections::CONNECTIONS, requests::REQUESTS, names::NAMES, thread_pauses::PAUSES];
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.
@@ -59,6 +63,8 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
     while let Some(fault) = faults.recv().await {
         let with_crash_point = injector.crash_points.of_next_fault(&fault);
         let observation = inject(&injector, fault.clone()).await;
+        injector.pending.fetch_sub(1, Ordering::SeqCst);
+
         let events = injector.cluster.events.clone();
         tokio::spawn(async move {
             let result = with_crash_point(observation.await);

@@ -1,19 +1,50 @@
-//! Finds the network namespaces of nodes, for faults that act inside them.
+//! Reaches the network namespaces of nodes, for faults that act inside them.
 
 use crate::cluster_state::ClusterState;
-use crate::network::local_addresses;
+use crate::control::namespaces::{NamespaceRequest, NetworkView};
 use history::NodeId;
 use linux::net::Namespace;
-use std::collections::BTreeSet;
-use std::fs;
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use serde::de::DeserializeOwned;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::{fs, io};
+
+/// Executes a request on the machine of the nodes, and returns its answer.
+///
+/// # Errors
+/// If it fails there.
+pub fn in_namespaces<T: DeserializeOwned>(
+    cluster: &ClusterState,
+    request: NamespaceRequest,
+) -> Result<T, String> {
+    let here = |request| {
+        cluster
+            .namespace_faults
+            .execute(request, &|node| network_of(cluster, node))
+            .map_err(|why| why.to_string())
+    };
+    let answer = cluster.hosts.in_namespaces(&request).unwrap_or_else(|| here(request))?;
+    serde_json::from_value(answer).map_err(|why| format!("{why}; please report this bug"))
+}
+
+/// Returns the network of a node; `None` if it is down.
+///
+/// # Errors
+/// Those of [`in_namespaces`].
+pub fn view(cluster: &ClusterState, node: NodeId) -> Result<Option<NetworkView>, String> {
+    in_namespaces(cluster, NamespaceRequest::View(node))
+}
+
+/// Returns a number for a fault that lasts until a later request ends it.
+pub fn new_number() -> u64 {
+    static NUMBERS: AtomicU64 = AtomicU64::new(0);
+    NUMBERS.fetch_add(1, Ordering::Relaxed)
+}
 
 /// Opens the network namespace of a node; `None` if it is down.
 ///
 /// # Errors
 /// If it has none of its own, so that a fault there could hit other programs.
-pub fn network_of(cluster: &ClusterState, node: NodeId) -> io::Result<Option<Namespace>> {
+fn network_of(cluster: &ClusterState, node: NodeId) -> io::Result<Option<Namespace>> {
     let shared = || io::Error::other("it has no network namespace of its own on this machine");
     if !cluster.hosts.has_own_networks() {
         return Err(shared());
@@ -33,21 +64,4 @@ pub fn network_of(cluster: &ClusterState, node: NodeId) -> io::Result<Option<Nam
         _ if its == name("self") || its == name("thread-self") => Err(shared()),
         _ => network.map(Some),
     }
-}
-
-/// Returns the addresses from which this thread reaches a network namespace.
-///
-/// # Errors
-/// If the addresses of the namespace cannot be read.
-pub fn clients_of(network: &Namespace) -> io::Result<Vec<Ipv4Addr>> {
-    let source = |to: IpAddr| {
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-        // This sends nothing.
-        socket.connect((to, 9)).ok()?;
-        if let IpAddr::V4(address) = socket.local_addr().ok()?.ip() { Some(address) } else { None }
-    };
-
-    let sources: BTreeSet<Ipv4Addr> =
-        network.inside(local_addresses)??.into_iter().filter_map(source).collect();
-    Ok(Vec::from_iter(sources))
 }

@@ -126,13 +126,10 @@ pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
                 Ok(status) => {
                     injector.data_corruption.record_serving(node.id());
                     let (node, pid, term) = (node.id(), pid.as_raw(), status.term);
-                    seen.push(fact!(
-                        "started",
-                        "{node}, process {pid}, serves in term {term}",
-                        node,
-                        pid,
-                        term
-                    ));
+                    let is_other = injector.cluster.system.starts_other_programs();
+                    let state =
+                        if is_other { "is ready".to_owned() } else { format!("serves in term {term}") };
+                    seen.push(fact!("started", "{node}, process {pid}, {state}", node, pid, term));
                 }
                 Err(why) => {
                     doubts.push(format!("{}: {why}", node.id()));

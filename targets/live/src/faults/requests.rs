@@ -1,59 +1,30 @@
-//! Faults of single requests. One counts as installed when it has hit the first, and its repair names all that it has hit.
-//!
-//! Those faults of connections that last until their repair work in the same way.
+//! Faults of single requests, and those faults of connections that last until their repair.
 
-use super::tampering::{self, Hits, Scope, number};
+use super::lasting::{self, Hits};
+use super::tampering::{self, Scope, number};
 use super::{Injector, Mechanism, PendingResult, at_once};
 use crate::platform::Platform;
 use history::fact;
 use history::internal::{End, Evidence, FaultResult, OpenFault};
-use linux::net::internal::{Filter, Hit, RequestTap, Rule, Tampering};
-use std::collections::BTreeMap;
+use linux::net::internal::{Filter, Hit, Rule, Tampering};
 use std::error::Error;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{oneshot, watch};
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 pub const REQUESTS: Mechanism =
-    Mechanism { kind: KIND, check, inject, repair: |injector| repair(injector, KIND) };
+    Mechanism { kind: KIND, check, inject, repair: |injector| lasting::repair(injector, KIND, WHAT_IS_HIT) };
+pub const WHAT_IS_HIT: &str = "requests or connections";
 
 const KIND: &str = "request";
-/// How often a fault is asked for what it has hit.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the copy of a request waits for its reply.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
-/// How many hits of one repair are recorded as data, and how many of them its sentence names.
-const MAX_FACTS: usize = 2_000;
-const MAX_NAMED: usize = 5;
-
-/// The faults that are in force, by the names of their kinds.
-#[derive(Default)]
-pub struct RequestFaults(Mutex<BTreeMap<String, Vec<Lasting>>>);
-
-struct Lasting {
-    /// The fault ends when these two are dropped, in this order.
-    _taps: Vec<RequestTap>,
-    _alive: watch::Sender<()>,
-    /// Returns the evidence of each hit.
-    task: JoinHandle<Vec<Evidence>>,
-}
-
-impl RequestFaults {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Lasting>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 fn check(platform: &dyn Platform) -> Result<(), String> {
-    static OF_KERNEL: LazyLock<Result<(), String>> = LazyLock::new(|| {
-        let needs = "it needs nfnetlink_queue, with nft_queue or xt_NFQUEUE; without them, use --on sim";
-        RequestTap::check_support().map_err(|why| format!("{why}: {needs}"))
-    });
-    tampering::check(platform).and_then(|()| if platform.is_simulated() { Ok(()) } else { OF_KERNEL.clone() })
+    tampering::check(platform)?;
+    tampering::check_queue(platform.is_local() && !platform.is_simulated())
 }
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
@@ -77,18 +48,10 @@ pub fn begin(
     tampering: Tampering,
 ) -> Result<PendingResult, Box<dyn Error>> {
     let scope = Scope::of(&injector.cluster, fault)?;
-    let (hits, taps) = tampering::install(&injector.cluster, &scope, rule(fault, &scope, tampering))?;
-
-    let ((alive, ended), (report, first)) = (watch::channel(()), oneshot::channel());
-    let task = tokio::spawn(follow(Arc::clone(injector), (hits, scope, tampering), ended, report));
-    injector.requests.lock().entry(fault.kind.to_string()).or_default().push(Lasting {
-        _taps: taps,
-        _alive: alive,
-        task,
-    });
-
-    let idle = || FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned());
-    Ok(Box::pin(async move { first.await.map_or_else(|_| idle(), FaultResult::Installed) }))
+    let number = tampering::install(&injector.cluster, &scope, rule(fault, &scope, tampering))?;
+    Ok(lasting::begin(injector, &fault.kind, (), |hits| {
+        follow(Arc::clone(injector), (number, scope, tampering), hits)
+    }))
 }
 
 fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering) -> Rule {
@@ -107,32 +70,29 @@ fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering) -> Rule {
     Rule { tampering, flows: scope.flows(), port: scope.port, filter, nth, share, times }
 }
 
-/// Collects the hits of a fault until it has ended. Reports the first one at once.
+/// Records the hits of a fault, and ends it at its repair.
 async fn follow(
     injector: Arc<Injector>,
-    (hits, scope, tampering): (Hits, Scope, Tampering),
-    mut ended: watch::Receiver<()>,
-    report: oneshot::Sender<Evidence>,
-) -> Vec<Evidence> {
-    let (mut all, mut report, mut is_over) = (Vec::new(), Some(report), false);
+    (number, scope, tampering): (u64, Scope, Tampering),
+    mut hits: Hits,
+) -> Hits {
+    let mut is_over = false;
     while !is_over {
-        is_over = timeout(POLL_INTERVAL, ended.changed()).await.is_ok();
-        for hit in hits.take(&injector.cluster, is_over) {
+        is_over = hits.is_over().await;
+        for hit in tampering::take_hits(&injector.cluster, number, is_over) {
             // A copy that does not arrive is no hit.
-            if tampering == Tampering::Copy && !send_copy(&hit).await {
-                continue;
+            if tampering != Tampering::Copy || send_copy(&injector, &hit).await {
+                hits.record(evidence(&injector, &scope, hit, tampering));
             }
-            let seen = evidence(&injector, &scope, hit, tampering);
-            let _unwanted = report.take().map(|report| report.send(seen.clone()));
-            all.push(seen);
         }
     }
-    all
+    hits
 }
 
 /// Sends a request again, on a connection of its own. Returns whether it was sent.
-async fn send_copy(hit: &Hit) -> bool {
-    let Ok(Ok(mut stream)) = timeout(COPY_TIMEOUT, TcpStream::connect(hit.server)).await else {
+async fn send_copy(injector: &Injector, hit: &Hit) -> bool {
+    let Ok(server) = injector.cluster.hosts.open_endpoint(hit.server.into()) else { return false };
+    let Ok(Ok(mut stream)) = timeout(COPY_TIMEOUT, TcpStream::connect(server.address)).await else {
         return false;
     };
     let is_sent = matches!(timeout(COPY_TIMEOUT, stream.write_all(&hit.copy)).await, Ok(Ok(())));
@@ -169,27 +129,4 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) 
     };
     let (caller, server, port) = (node(hit.caller.ip()), node(hit.server.ip()), hit.server.port());
     fact!("hit", "{connection}: {what}", caller, server, port, request = hit.request)
-}
-
-/// Ends the faults of a kind, and names what they have hit.
-pub fn repair(injector: &Arc<Injector>, kind: &str) -> PendingResult {
-    let lasting = injector.requests.lock().remove(kind).unwrap_or_default();
-    let tasks = Vec::from_iter(lasting.into_iter().map(|lasting| lasting.task));
-
-    Box::pin(async move {
-        let mut hits = Vec::new();
-        for task in tasks {
-            hits.extend(task.await.unwrap_or_default());
-        }
-
-        let count = hits.len();
-        let mut all = fact!("repaired", "requests or connections that were hit: {count}", count);
-        for (place, hit) in hits.into_iter().take(MAX_FACTS).enumerate() {
-            match place < MAX_NAMED {
-                true => all = all.and("; ", hit),
-                false => all.facts.extend(hit.facts),
-            }
-        }
-        FaultResult::Installed(all)
-    })
 }

@@ -1,26 +1,32 @@
 //! What the faults of requests and of connections share: whose connections they concern, and how their segments are reached.
 
-use super::namespaces::{clients_of, network_of};
+use super::namespaces::{in_namespaces, new_number, view};
 use crate::cluster_state::ClusterState;
-use crate::network::local_addresses;
+use crate::control::namespaces::{NamespaceRequest, NetworkView};
 use crate::platform::{PORTS, Platform};
 use history::internal::{End, OpenFault};
 use history::{Link, NodeId};
-use linux::net::Namespace;
-use linux::net::internal::{Hit, RequestTap, Rule, Tamperer, TcpSockets};
+use linux::net::internal::{Hit, RequestTap, Rule};
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::sync::LazyLock;
 
 /// Checks that a platform can have such faults.
 pub fn check(platform: &dyn Platform) -> Result<(), String> {
     // Elsewhere nothing proves that a socket is one of the node.
-    let has_own_networks = platform.is_local() && !platform.uses_proxies() || platform.is_simulated();
+    let has_own_networks = platform.has_node_namespaces() || platform.is_simulated();
     let advice = "it needs a network namespace for each node on this machine: use --on netns or docker";
     if has_own_networks { Ok(()) } else { Err(advice.to_owned()) }
+}
+
+/// Checks that the kernel can pass packets to this process, if the nodes run on it.
+pub fn check_queue(is_on_this_kernel: bool) -> Result<(), String> {
+    static OF_KERNEL: LazyLock<Result<(), String>> = LazyLock::new(|| {
+        let needs = "it needs nfnetlink_queue, with nft_queue or xt_NFQUEUE; without them, use --on sim";
+        RequestTap::check_support().map_err(|why| format!("{why}: {needs}"))
+    });
+    if is_on_this_kernel { OF_KERNEL.clone() } else { Ok(()) }
 }
 
 /// The connections that a fault concerns. Those with anything else, such as a database of the user, are not ours to touch.
@@ -51,10 +57,7 @@ impl Scope {
             };
             (server, all().filter(|caller| *caller != End::Node(server)).filter(calls).collect())
         };
-        let ends = match cluster.hosts.simulation() {
-            Some(simulation) => all().map(|end| (simulation.address(end), end)).collect(),
-            None => real_ends(cluster)?,
-        };
+        let ends = ends(cluster)?;
         let is_narrowed = links.is_some() || port.is_some();
         Ok(Scope { callers: fault.nodes.iter().copied().map(callers).collect(), port, is_narrowed, ends })
     }
@@ -76,11 +79,9 @@ impl Scope {
     }
 
     /// Returns the ports at which a server accepts the connections. No fault affects the one for its status.
-    pub fn ports(&self, network: &Namespace) -> Result<BTreeSet<u16>, Box<dyn Error>> {
-        let sockets = TcpSockets::of(network)?.all()?;
-        let listening = sockets.iter().filter(|socket| socket.listens()).map(|socket| socket.port());
+    pub fn ports(&self, network: &NetworkView) -> BTreeSet<u16> {
         let is_chosen = |port: &u16| *port != PORTS.control && self.port.is_none_or(|chosen| chosen == *port);
-        Ok(listening.chain(self.port).filter(is_chosen).collect())
+        network.ports.iter().copied().chain(self.port).filter(is_chosen).collect()
     }
 }
 
@@ -89,12 +90,18 @@ pub fn number<N: TryFrom<u64>>(fault: &OpenFault, name: &str) -> Option<N> {
     N::try_from(fault.parameters.get(name)?.as_u64()?).ok()
 }
 
-fn real_ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, Box<dyn Error>> {
+/// Returns whose address each is, as far as they are running.
+pub fn ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, String> {
+    if let Some(simulation) = cluster.hosts.simulation() {
+        let all = cluster.nodes.keys().copied().map(End::Node).chain([End::Clients]);
+        return Ok(all.map(|end| (simulation.address(end), end)).collect());
+    }
+
     let mut ends = BTreeMap::new();
     for node in cluster.nodes.keys().copied() {
-        let Some(network) = network_of(cluster, node)? else { continue };
-        ends.extend(clients_of(&network)?.into_iter().map(|address| (address, End::Clients)));
-        for address in network.inside(local_addresses)?? {
+        let Some(network) = view(cluster, node)? else { continue };
+        ends.extend(network.clients.into_iter().map(|address| (address, End::Clients)));
+        for address in network.addresses {
             ends.extend(if let IpAddr::V4(address) = address {
                 Some((address, End::Node(node)))
             } else {
@@ -105,42 +112,26 @@ fn real_ends(cluster: &ClusterState) -> Result<BTreeMap<Ipv4Addr, End>, Box<dyn 
     Ok(ends)
 }
 
-/// Where the hits of a rule are collected.
-pub enum Hits {
-    /// The simulator has the rule under this number.
-    Simulated(u64),
-    Real(Arc<Mutex<Tamperer>>),
-}
-
-/// Puts a rule into force at the servers of a scope that are running. On real nodes it lasts as long as the taps.
-pub fn install(
-    cluster: &ClusterState,
-    scope: &Scope,
-    rule: Rule,
-) -> Result<(Hits, Vec<RequestTap>), Box<dyn Error>> {
-    static NUMBERS: AtomicU64 = AtomicU64::new(0);
+/// Puts a rule into force at the servers of a scope that are running. Returns its number.
+pub fn install(cluster: &ClusterState, scope: &Scope, rule: Rule) -> Result<u64, String> {
+    let number = new_number();
     if let Some(simulation) = cluster.hosts.simulation() {
-        let number = NUMBERS.fetch_add(1, Ordering::Relaxed);
-        return Ok(simulation.tamper(number, rule).map(|()| (Hits::Simulated(number), Vec::new()))?);
+        return simulation.tamper(number, rule).map(|()| number);
     }
 
-    let (tamperer, begun, mut taps) = (Arc::new(Mutex::new(Tamperer::new(rule))), Instant::now(), Vec::new());
+    let mut servers = Vec::new();
     for node in scope.callers.keys().copied() {
-        let Some(network) = network_of(cluster, node)? else { continue };
-        let server = (scope.addresses(&[End::Node(node)]), scope.ports(&network)?);
-        taps.push(RequestTap::install(&network, server, Arc::clone(&tamperer), begun)?);
+        let Some(network) = view(cluster, node)? else { continue };
+        servers.push((node, scope.addresses(&[End::Node(node)]), scope.ports(&network)));
     }
-    Ok((Hits::Real(tamperer), taps))
+    in_namespaces(cluster, NamespaceRequest::Tamper { number, rule, servers }).map(|()| number)
 }
 
-impl Hits {
-    /// Returns what the rule has affected since the last call. The last call also ends a simulated rule.
-    pub fn take(&self, cluster: &ClusterState, is_last: bool) -> Vec<Hit> {
-        match self {
-            Hits::Simulated(number) => {
-                cluster.hosts.simulation().map_or_else(Vec::new, |it| it.take_hits(*number, is_last))
-            }
-            Hits::Real(tamperer) => tamperer.lock().unwrap_or_else(PoisonError::into_inner).take_hits(),
-        }
+/// Returns what the rule with this number has affected since the last call. With `ends`, it also ends the rule.
+pub fn take_hits(cluster: &ClusterState, number: u64, ends: bool) -> Vec<Hit> {
+    match cluster.hosts.simulation() {
+        Some(simulation) => simulation.take_hits(number, ends),
+        // The loss of a helper ends the run.
+        None => in_namespaces(cluster, NamespaceRequest::TakeHits { number, ends }).unwrap_or_default(),
     }
 }

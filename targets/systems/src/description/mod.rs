@@ -6,6 +6,7 @@
 mod conditions;
 mod node_program;
 mod parse;
+pub(crate) mod scenario;
 pub(crate) mod sections;
 #[cfg(test)]
 mod tests;
@@ -79,6 +80,9 @@ pub struct Description {
     /// The values of settings from which `--swarm` draws.
     #[serde(default)]
     pub(crate) swarm: BTreeMap<String, SettingRange>,
+    /// The promises that a sweep tests one by one.
+    #[serde(default, rename = "scenario")]
+    pub scenarios: Vec<scenario::Scenario>,
 
     /// The directory of the definition's file, in which commands are run; `None` for definitions that are part of the program.
     #[serde(skip)]
@@ -164,7 +168,8 @@ impl Description {
         });
         let of_members =
             self.members.iter().flat_map(|members| [&members.list, &members.add, &members.remove]).cloned();
-        let of_checks = self.checks.iter().flat_map(|check| [&check.command, &check.suite]).flatten();
+        let checks = self.checks.iter().filter(|check| self.is_in(&check.scenarios));
+        let of_checks = checks.flat_map(|check| [&check.command, &check.suite, &check.replicas]).flatten();
         let of_user =
             of_checks.chain([&self.application.init]).chain(self.application.own.commands()).cloned();
 

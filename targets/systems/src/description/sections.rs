@@ -86,6 +86,9 @@ pub struct ClusterDefinition {
     /// What the disks keep in a power cut.
     #[serde(default)]
     pub(crate) disk_model: DiskModel,
+    /// The timeouts of the system, as durations.
+    #[serde(default)]
+    pub(crate) timeouts: Vec<String>,
 }
 
 /// The section `[members]` of a definition: how to read the members of the running cluster, and how to add and remove one.
@@ -262,7 +265,12 @@ pub struct CheckSection {
     pub log: Option<String>,
     /// A pattern of the lines by which the log of a node shows that it works.
     pub progress: Option<String>,
-    /// The role whose nodes must show that; `None` for all nodes.
+    /// A command that prints the state of one node, which must be the same on all.
+    pub replicas: Option<Vec<String>>,
+    /// The scenarios in which it applies; empty for all runs.
+    #[serde(default)]
+    pub scenarios: Vec<String>,
+    /// The role to whose nodes `progress` or `replicas` applies; `None` for all nodes.
     pub role: Option<String>,
     /// Whether the rule is that no assertion of a process fails.
     #[serde(default)]

@@ -39,6 +39,7 @@ impl Description {
         }
 
         self.check_nodes()?;
+        self.check_scenarios()?;
 
         let has_workload = !self.guarantees.workloads.is_empty() || !self.application.operations.is_empty();
         if self.application.has_client && !has_workload {

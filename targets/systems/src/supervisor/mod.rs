@@ -476,7 +476,10 @@ impl NodeSpec {
             let Ok(status) = child.wait() else { continue };
             if !status.success() && status.signal() != Some(SIGTERM) && status.code() != Some(128 + SIGTERM) {
                 eprintln!("{name} exited after SIGTERM: {status}");
-                worst = worst.max(code(status));
+                // Programs such as NATS 2.9 end an orderly stop with 1. A panic has another code.
+                if status.code() != Some(1) {
+                    worst = worst.max(code(status));
+                }
             }
         }
         worst

@@ -35,7 +35,15 @@ pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()
         return fs::write(HOSTS, text);
     }
 
-    replace(c"/etc/hosts", &variables.dir.join("etc-hosts"), &text)?;
+    replace(c"/etc/hosts", &variables.dir.join(cluster::HOSTS_FILE), &text)?;
+    // A fault of names changes this copy.
+    if is_namespace {
+        let (copy, text) =
+            (variables.dir.join(cluster::RESOLVER_FILE), fs::read_to_string("/etc/resolv.conf"));
+        if text.and_then(|text| replace(c"/etc/resolv.conf", &copy, &text)).is_err() {
+            let _missing = fs::remove_file(copy);
+        }
+    }
     if is_namespace && Path::new("/etc/hostname").exists() {
         replace(c"/etc/hostname", &variables.dir.join("etc-hostname"), &host_name)?;
     }

@@ -8,7 +8,7 @@ mod protocols;
 mod rule;
 mod tamperer;
 mod tap;
-mod tcp_packet;
+pub(super) mod tcp_packet;
 
 pub use protocols::{Protocol, Request, recognise};
 pub use rule::{Filter, Rule, Tampering};

@@ -32,6 +32,8 @@ pub struct Interior<'i> {
     pub layout: &'i Layout,
     pub name: &'i str,
     pub address: Ipv4Addr,
+    /// The directory of its node, outside. The controller has none.
+    pub directory: Option<&'i std::path::Path>,
     /// Whether its errors go to its standard output.
     pub joins_output: bool,
 }

@@ -7,6 +7,7 @@ use libc::c_ulong;
 use std::collections::BTreeSet;
 use std::ffi::{CString, OsStr};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -85,9 +86,30 @@ pub fn steps(program: &Program, interior: Option<&Interior<'_>>) -> io::Result<(
     Ok((steps, directory.into()))
 }
 
+/// Writes a file into the directory of a node, where a fault of names can change it. Returns the steps by which it appears in `/etc`.
+fn from_directory(directory: &Path, name: &str, contents: &str) -> io::Result<Vec<Step>> {
+    let (own, Ok(usual)) =
+        (directory.join(format!("etc-{name}")), Path::new("/etc").join(name).canonicalize())
+    else {
+        return Ok(Vec::new());
+    };
+    fs::write(&own, contents)?;
+    fs::set_permissions(&own, fs::Permissions::from_mode(0o644))?;
+
+    // A link may lead into the directory of a service, which is empty by now.
+    let is_hidden = |path: &&Path| {
+        SERVICES.iter().any(|service| path.starts_with(service) && *path != Path::new(service))
+    };
+    let hidden = Vec::from_iter(usual.ancestors().filter(is_hidden));
+    let create = |path: &&Path| {
+        Ok(if *path == usual { Step::File(text(path)?, Vec::new()) } else { Step::Directory(text(path)?) })
+    };
+    hidden.iter().rev().map(create).chain([mount(own, &usual, libc::MS_BIND)]).collect()
+}
+
 /// Adds the steps for a machine of a world.
 fn of_machine(
-    Interior { layout, name, address, .. }: &Interior<'_>,
+    Interior { layout, name, address, directory, .. }: &Interior<'_>,
     steps: &mut Vec<Step>,
 ) -> io::Result<()> {
     steps.push(Step::Directory(text(staged(OWN))?));
@@ -96,13 +118,19 @@ fn of_machine(
 
     let hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n{address} {name}\n");
     // Perl reads `shadow` whenever it looks up a user, which would make the runs of root differ from those of other users.
-    for (file, contents) in [("hosts", hosts), ("hostname", format!("{name}\n")), ("shadow", String::new())] {
+    for (file, contents) in
+        [("hosts", hosts.clone()), ("hostname", format!("{name}\n")), ("shadow", String::new())]
+    {
         let (own, usual) = (staged(OWN).join(file), Path::new("/etc").join(file));
         steps.push(Step::File(text(&own)?, contents.into_bytes()));
         steps.extend(usual.exists().then(|| mount(own, usual, libc::MS_BIND)).transpose()?);
     }
     for directory in SERVICES.into_iter().filter(|directory| Path::new(directory).is_dir()) {
         steps.push(mount("tmpfs", directory, 0)?);
+    }
+    if let Some(directory) = directory {
+        steps.extend(from_directory(directory, "hosts", &hosts)?);
+        steps.extend(from_directory(directory, "resolv.conf", "")?);
     }
 
     let Some(project) = &layout.project else { return Ok(()) };

@@ -95,7 +95,7 @@ impl World {
             inexact: None,
             supervisor: Supervisor::new()?,
         };
-        world.start_program(CONTROLLER, "controller".to_owned(), command, Vec::new())?;
+        world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
         Ok(world)
     }
 
@@ -207,7 +207,7 @@ impl World {
     fn start_program(
         &mut self,
         host: Host,
-        name: String,
+        (name, directory): (String, Option<&Path>),
         command: Vec<OsString>,
         variables: Vec<(OsString, OsString)>,
     ) -> Result<i32, String> {
@@ -228,6 +228,7 @@ impl World {
             layout: &self.layout,
             name: &name,
             address: address_of(host),
+            directory,
             joins_output: host != CONTROLLER,
         };
         let mut sandbox = self.supervisor.spawn_inside(&program, Some(&interior), has_disks, &rng)?;
@@ -259,9 +260,10 @@ impl World {
     fn execute(&mut self, request: Request, thread: Tracee) -> Result<Option<Answer>, String> {
         Ok(Some(match request {
             Request::Start { host, name, command, environment, log } => {
-                let log = File::options().append(true).create(true).open(self.outside(&log)?);
+                let path = self.outside(&log)?;
+                let log = File::options().append(true).create(true).open(&path);
                 let log = log.map_err(|error| format!("cannot open its log: {error}"))?;
-                let pid = self.start_program(host, name, command, environment)?;
+                let pid = self.start_program(host, (name, path.parent()), command, environment)?;
                 self.wake(host).log = Some(log);
                 Answer::Started(pid)
             }

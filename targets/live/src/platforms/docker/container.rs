@@ -6,6 +6,7 @@ use super::engine::Engine;
 use crate::node::REPORT_TIMEOUT;
 use crate::platform::ChildProcess;
 use crate::process;
+use cluster::NodeCommand;
 use linux::pidfd::ProcessHandle;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -26,13 +27,32 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The time between two attempts to reach an engine again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The init process of a container, on whatever machine.
+pub trait Init: std::fmt::Debug + Send + Sync {
+    /// Returns its PID on that machine.
+    fn pid(&self) -> Pid;
+
+    /// Whether it has not ended yet.
+    fn is_alive(&self) -> bool;
+}
+
+impl Init for ContainerProcess {
+    fn pid(&self) -> Pid {
+        self.pid()
+    }
+
+    fn is_alive(&self) -> bool {
+        self.is_alive()
+    }
+}
+
 /// A running container, with the engine's command that runs it or reads its output.
 #[derive(Debug)]
 pub struct Container {
     engine: Engine,
     name: String,
     /// The container's init process.
-    process: Arc<ContainerProcess>,
+    process: Arc<dyn Init>,
     /// The engine's command that runs it or reads its output. The command ends with the container, or earlier if the
     /// connection to the engine is lost.
     engine_command: Child,
@@ -70,12 +90,29 @@ impl Container {
     pub fn run(
         engine: &Engine,
         name: &str,
+        command: Command,
+        mut on_start: impl FnMut(&Arc<ContainerProcess>) -> io::Result<()>,
+    ) -> io::Result<Container> {
+        Container::run_and_find(engine, name, command, |info| {
+            let Some(process) = info.process(engine).map_err(io::Error::other)?.map(Arc::new) else {
+                return Ok(None);
+            };
+            on_start(&process).map(|()| Some(process as Arc<dyn Init>))
+        })
+    }
+
+    /// Like [`Container::run`], but `find` looks for the process in what the engine reports, until it has found one.
+    ///
+    /// # Errors
+    /// If the command ends first, the start takes too long, or `find` fails.
+    pub fn run_and_find(
+        engine: &Engine,
+        name: &str,
         mut command: Command,
-        on_start: impl FnOnce(&Arc<ContainerProcess>) -> io::Result<()>,
+        find: impl FnMut(ContainerInfo) -> io::Result<Option<Arc<dyn Init>>>,
     ) -> io::Result<Container> {
         let mut client = command.spawn()?;
-        let started = wait_until_running(engine, name, &mut client).map(Arc::new);
-        match started.and_then(|process| on_start(&process).map(|()| process)) {
+        match wait_until_running(engine, name, &mut client, find) {
             Ok(process) => Ok(Container {
                 engine: engine.clone(),
                 name: name.to_owned(),
@@ -195,14 +232,28 @@ impl Container {
     }
 }
 
-fn wait_until_running(engine: &Engine, name: &str, client: &mut Child) -> io::Result<ContainerProcess> {
+/// Returns the command that prints the output of a container, and ends with it. It begins at the time `since` 1970.
+/// `docker start --attach` would also forward signals: if Tribunal is stopped as a service, all its processes get one, and the container
+/// would end.
+pub fn output_command(engine: &Engine, name: &str, since: Duration) -> NodeCommand {
+    let since = format!("{}.{:09}", since.as_secs(), since.subsec_nanos());
+    let args = ["logs", "--follow", "--since", &since, name].map(str::to_owned).to_vec();
+    NodeCommand { program: engine.command().into(), args, env: Vec::new() }
+}
+
+fn wait_until_running(
+    engine: &Engine,
+    name: &str,
+    client: &mut Child,
+    mut find: impl FnMut(ContainerInfo) -> io::Result<Option<Arc<dyn Init>>>,
+) -> io::Result<Arc<dyn Init>> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
         // It must not be reaped yet: if the container is running without it, its end is still to be awaited.
         let has_ended = process::has_exited(Pid::from_raw(client.id().cast_signed()))?;
         // Until the container exists, the engine reports an error.
         if let Ok(info) = ContainerInfo::of(engine, name)
-            && let Some(process) = info.process(engine).map_err(io::Error::other)?
+            && let Some(process) = find(info)?
         {
             return Ok(process);
         }

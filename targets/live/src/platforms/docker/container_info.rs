@@ -2,8 +2,9 @@
 
 use super::container_process::{ContainerProcess, NotVerified};
 use super::engine::Engine;
+use super::site::Reported;
 use nix::sys::signal::Signal;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::thread::sleep;
@@ -104,7 +105,7 @@ struct Config {
 }
 
 /// An address of a container, and the network that the address belongs to.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Attachment {
     /// The network's name in the engine.
     pub network: String,
@@ -172,6 +173,18 @@ impl ContainerInfo {
     /// Whether the container has exited, and the engine is about to start it again.
     pub fn is_restarting(&self) -> bool {
         self.state.restarting
+    }
+
+    /// Returns the signal that stops the container, and how long `docker stop` waits for its exit. Warns if that is not its own.
+    pub fn graceful_stop(&self) -> (Signal, Duration) {
+        let signal = self.stop_signal().unwrap_or_else(|signal| {
+            tracing::warn!(
+                "{} is stopped with SIGTERM, because Tribunal cannot send its stop signal {signal}",
+                self.name()
+            );
+            Signal::SIGTERM
+        });
+        (signal, self.stop_timeout())
     }
 
     /// Returns the signal that `docker stop` sends to the container. The error is its name, if it cannot be sent here.
@@ -263,6 +276,12 @@ impl ContainerInfo {
         let supervisor = SUPERVISORS.iter().find(|(label, _)| labels.contains_key(*label));
         supervisor
             .map(|(_, supervisor)| format!("it belongs to {supervisor}; start one with `docker run` instead"))
+    }
+
+    /// Returns what a site needs to verify the container's init process; `None` if the container is not running.
+    pub(super) fn reported(&self) -> Option<Reported> {
+        let State { running, pid, .. } = self.state;
+        (running && pid != 0).then(|| Reported { container: self.id.clone(), pid })
     }
 
     /// Returns the container's init process; `None` if the container is not running.

@@ -102,7 +102,7 @@ impl ContainerNetwork {
     }
 
     /// Makes the peers from which a node is cut off drop its replies.
-    fn block_replies(&self, node: NodeId) -> Result<(), NetError> {
+    pub(super) fn block_replies(&self, node: NodeId) -> Result<(), NetError> {
         let mut state = self.state();
         let (addresses, return_links) = (state.of(node), state.return_links(node));
         state.blocked.insert(node, return_links.clone());
@@ -147,6 +147,11 @@ impl ContainerNetwork {
         self.unblock_replies(node).map_err(io::Error::other)
     }
 
+    /// Returns the faults of each link that was ever changed.
+    pub(super) fn conditions(&self) -> BTreeMap<Link, LinkCondition> {
+        self.state().conditions.clone()
+    }
+
     /// Makes the container of a node as silent as a machine without power, for as long as it exists.
     ///
     /// # Errors
@@ -160,7 +165,7 @@ impl ContainerNetwork {
     }
 
     /// Makes the peers of a node accept its replies again, which they dropped while the node was being started.
-    fn unblock_replies(&self, node: NodeId) -> Result<(), NetError> {
+    pub(super) fn unblock_replies(&self, node: NodeId) -> Result<(), NetError> {
         let mut state = self.state();
         // Links may have been repaired or cut since then.
         let mut blocked = state.blocked.remove(&node).unwrap_or_default();

@@ -53,16 +53,24 @@ impl Engine {
     /// # Errors
     /// If one of this is not so: why, and what to do about it.
     pub fn check_support(&self) -> Result<(), String> {
-        let args = ["version", "--format", "{{.Server.Version}}"];
-        let version = self.try_execute(&args, io::empty(), None);
-        version
-            .map_err(|failure| format!("{}; {}", self.describe(&args, &failure), self.advice(&failure)))?;
-
+        self.check_running()?;
         if !nix::unistd::geteuid().is_root() {
-            let why = "fault injection in the networks of containers needs root; run this as root (sudo)";
+            let why = "fault injection in the networks of containers needs root; run this as root (sudo), or test a Compose file, which needs none";
             return Err(why.to_owned());
         }
         engine_location::check(self)
+    }
+
+    /// Checks that the engine is available to this user.
+    ///
+    /// # Errors
+    /// If it is not: why, and what to do about it.
+    pub fn check_running(&self) -> Result<(), String> {
+        let args = ["version", "--format", "{{.Server.Version}}"];
+        let version = self.try_execute(&args, io::empty(), None);
+        version
+            .map(drop)
+            .map_err(|failure| format!("{}; {}", self.describe(&args, &failure), self.advice(&failure)))
     }
 
     /// Returns what to do about an engine that cannot be used.
@@ -77,7 +85,7 @@ impl Engine {
             }
             // The exit status of an engine does not show this.
             Failure::Other(why) if why.to_ascii_lowercase().contains("permission denied") => format!(
-                "this user has no access to {command}{host}; run this as root (sudo), which fault injection needs anyway"
+                "this user has no access to {command}{host}; run this as root (sudo), or for a Compose file as a member of the group docker"
             ),
             _ => format!("start the engine{host}, for example by `systemctl start docker`"),
         }

@@ -33,6 +33,25 @@ pub fn check(engine: &Engine) -> Result<(), String> {
     }
 }
 
+/// Returns why this process cannot itself inject faults into the containers of an engine; `None` if it can, or the engine does not answer.
+pub fn obstacle(engine: &Engine) -> Option<String> {
+    if !nix::unistd::geteuid().is_root() {
+        return Some("Tribunal does not run as root".to_owned());
+    }
+
+    // Podman has neither field, and no daemon that could be in another container.
+    let info =
+        engine.run(&["info", "--format", "{{.SecurityOptions}}\n{{.DockerRootDir}}"]).unwrap_or_default();
+    let (options, directory) = info.split_once('\n').unwrap_or(("", "/"));
+    if options.contains("name=rootless") {
+        return Some("the engine is rootless".to_owned());
+    }
+
+    // Containers of one pod share their host name and their kernel, but not their files.
+    let is_elsewhere = !std::path::Path::new(directory).exists() || check(engine).is_err();
+    is_elsewhere.then(|| "the engine runs on another machine, or Tribunal in a container".to_owned())
+}
+
 /// Compares host names and kernels. This is used if no container is running.
 fn check_machine(engine: &Engine) -> Result<(), String> {
     let reported = MACHINE_FORMATS.iter().find_map(|query| engine.run(&["info", "--format", query]).ok());

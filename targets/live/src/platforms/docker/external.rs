@@ -4,14 +4,16 @@
 //! containers again that it has killed, and leaves them running in their original state. Every change is first
 //! written to an undo log, so that it can be reverted even if this process is killed.
 
+use super::container::output_command;
 use super::container_control::ContainerControl;
+use super::published_ports;
 use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::network::{Network, local_addresses};
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
 use crate::platforms::docker::{
     self, AttachedCommand, Attachment, Container, ContainerChanges, ContainerInfo, ContainerNetwork,
-    ContainerProcess, Engine, Project, UndoLog,
+    ContainerProcess, Engine, UndoLog,
 };
 use agent::protocol::{Answer, Request};
 use cluster::{Addresses, HarnessError, NodeCommand, NodeConfig, Ports};
@@ -20,7 +22,7 @@ use linux::cgroup::{CgroupError, Limit};
 use linux::process::{self, Process};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -62,8 +64,6 @@ pub struct ExternalContainers {
     undo_log: UndoLog,
     /// The commands that read their output until they exit.
     attached_commands: Mutex<BTreeMap<NodeId, AttachedCommand>>,
-    /// What the run has created, if the containers are those of a Compose file. It is removed last.
-    project: Option<Project>,
 }
 
 #[derive(Debug)]
@@ -133,15 +133,9 @@ impl ExternalContainers {
             control: ContainerControl::default(),
             undo_log,
             attached_commands: Mutex::default(),
-            project: None,
         };
         containers.remove_restart_policies()?;
         Ok(containers)
-    }
-
-    /// Marks these containers as the nodes of a project, which is removed with them.
-    pub fn of_project(self, project: Project) -> ExternalContainers {
-        ExternalContainers { project: Some(project), ..self }
     }
 
     /// Removes the restart policies, because a killed container must stay down until it is started here.
@@ -199,44 +193,9 @@ impl ExternalContainers {
         self.control.process(node, pid).map(|process| Some(process.identity()))
     }
 
-    /// Returns each node that reaches another one through a published port, with that peer and the address. Such packets arrive
-    /// from the gateway of the network, so faults of the link between the two nodes do not affect them.
-    fn connections_through_host(&self) -> Result<Vec<(NodeId, NodeId, SocketAddr)>, String> {
-        let names: Vec<&str> = self.containers.values().map(|container| container.name.as_str()).collect();
-        let infos = ContainerInfo::of_all(&self.engine, &names)?;
-        let published = infos.iter().map(ContainerInfo::published_ports);
-        let published: BTreeMap<NodeId, Vec<SocketAddr>> =
-            self.containers.keys().copied().zip(published).collect();
-        let host = local_addresses().map_err(|why| why.to_string())?;
-        let mut found = Vec::new();
-        for (node, info) in self.containers.keys().zip(infos) {
-            let Some(process) = info.process(&self.engine)? else { continue };
-            let connections = docker::connections(&process)?;
-            let connection = connection_through_host(*node, &connections, &host, &published);
-            found.extend(connection.map(|(peer, address)| (*node, peer, address)));
-        }
-        Ok(found)
-    }
-
     fn attached_commands(&self) -> MutexGuard<'_, BTreeMap<NodeId, AttachedCommand>> {
         self.attached_commands.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Returns a peer that a node reaches through one of the ports that the engine publishes for the nodes, and the address.
-/// `connections` are the remote ends of the node's connections, and `host` the addresses of this machine.
-fn connection_through_host(
-    node: NodeId,
-    connections: &[SocketAddr],
-    host: &BTreeSet<IpAddr>,
-    published: &BTreeMap<NodeId, Vec<SocketAddr>>,
-) -> Option<(NodeId, SocketAddr)> {
-    connections.iter().filter(|to| host.contains(&to.ip())).find_map(|to| {
-        let accepts = |(peer, ports): &(&NodeId, &Vec<SocketAddr>)| {
-            **peer != node && docker::reaches(ports, to.ip(), to.port())
-        };
-        published.iter().find(accepts).map(|(peer, _)| (*peer, *to))
-    })
 }
 
 fn join_addresses(attachments: &[Attachment]) -> String {
@@ -305,13 +264,7 @@ fn inspect(engine: &Engine, name: &str, ports: &[u16]) -> Result<ExternalContain
     }
     let called = info.name().to_owned();
     let (attachments, restart_policy) = (info.attachments(), info.restart_policy());
-    let stop_signal = info.stop_signal().unwrap_or_else(|signal| {
-        tracing::warn!(
-            "{name} is stopped with SIGTERM, because Tribunal cannot send its stop signal {signal}"
-        );
-        Signal::SIGTERM
-    });
-    let stop = (stop_signal, info.stop_timeout());
+    let stop = info.graceful_stop();
     let process = info.process(engine)?.ok_or("it has just exited")?;
     if attachments.is_empty() {
         return Err(format!(
@@ -376,10 +329,6 @@ impl Hosts for ExternalContainers {
 
     fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
         let at = |port: &u16| SocketAddr::from((self.container(node).address, *port));
-        if let Some(project) = &self.project {
-            let clients = at(&project.client_port(node).unwrap_or_default());
-            return project.is_ready(node).then_some(Addresses { peers: clients, clients, control: clients });
-        }
         match self.ports.as_slice() {
             [peers, clients, control] => {
                 Some(Addresses { peers: at(peers), clients: at(clients), control: at(control) })
@@ -391,35 +340,16 @@ impl Hosts for ExternalContainers {
         }
     }
 
-    fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
-        self.project.iter().for_each(|project| project.observe(config.node));
-        Ok(())
-    }
-
     fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
         Some(self.container(node).stop)
     }
 
-    fn restarts(&self, node: NodeId, has_failed: bool) -> bool {
-        let policy = self.container(node).restart_policy.as_ref().filter(|_| self.project.is_some());
-        policy.is_some_and(|policy| has_failed || !policy.starts_with("on-failure"))
-    }
-
-    /// Reads the output of the container from now on, and ends with the container. `docker start --attach` would also forward
-    /// signals: if Tribunal is stopped as a service, all its processes get one, and the user's container would end.
     fn command_on_host(&self, config: &NodeConfig, _: NodeCommand) -> io::Result<NodeCommand> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        // All output of a project belongs to the run.
-        let is_new = self.project.is_some() && !self.attached_commands().contains_key(&config.node);
-        let now = if is_new { Duration::ZERO } else { now };
-        let since = format!("{}.{:09}", now.as_secs(), now.subsec_nanos());
-        let args = ["logs", "--follow", "--since", &since, &self.container(config.node).name];
-        let args = args.map(str::to_owned).to_vec();
-        Ok(NodeCommand { program: self.engine.command().into(), args, env: Vec::new() })
+        Ok(output_command(&self.engine, &self.container(config.node).name, now))
     }
 
     fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
-        self.project.iter().for_each(|project| project.record_start(node));
         let started = self.network.start_node(node, || self.run(node, command))?;
         self.attached_commands().insert(node, started.attached_command()?);
         // Entries for the previous process are obsolete, but the new control group has the same name, so its limits
@@ -443,18 +373,16 @@ impl Hosts for ExternalContainers {
     }
 
     fn unaffected_connections(&self) -> Vec<String> {
-        let warning = |(node, peer, address): (NodeId, NodeId, SocketAddr)| {
-            format!(
-                "{node} reaches {peer} through the published port {address}, so partitions and packet faults do not affect \
-                 this connection: configure the nodes with the addresses of their containers"
-            )
+        let names = self.containers.iter().map(|(node, container)| (*node, &*container.name)).collect();
+        let connections = |info: ContainerInfo| {
+            info.process(&self.engine)?.as_ref().map_or(Ok(Vec::new()), docker::connections)
         };
-        match self.connections_through_host() {
-            Ok(connections) => connections.into_iter().map(warning).collect(),
-            Err(why) => {
-                vec![format!("cannot check whether nodes reach each other through published ports: {why}")]
-            }
-        }
+        published_ports::warnings(
+            &self.engine,
+            &names,
+            local_addresses().map_err(|why| why.to_string()),
+            connections,
+        )
     }
 
     fn has_own_networks(&self) -> bool {
@@ -462,6 +390,10 @@ impl Hosts for ExternalContainers {
     }
 
     fn has_own_cgroups(&self) -> bool {
+        true
+    }
+
+    fn has_name_server(&self) -> bool {
         true
     }
 
@@ -481,9 +413,7 @@ impl Hosts for ExternalContainers {
     }
 
     fn clean_up(&self) -> Result<(), String> {
-        let reverted = self.undo_log.close();
-        self.project.iter().for_each(Project::keep_other_logs);
-        self.project.as_ref().map_or(reverted, Project::remove)
+        self.undo_log.close()
     }
 }
 
@@ -543,9 +473,7 @@ impl Transport for ExternalContainers {
         }
 
         let (stop_signal, _) = self.container(node).stop;
-        let stops_like_engine =
-            signal == Signal::SIGTERM && (self.project.is_some() || stop_signal != signal);
-        if stops_like_engine {
+        if signal == Signal::SIGTERM && stop_signal != signal {
             return self.control.process(node, pid).map_err(io::Error::other)?.signal_init(stop_signal);
         }
 
@@ -562,25 +490,6 @@ impl Transport for ExternalContainers {
 mod tests {
     use super::*;
     use std::fs;
-
-    #[test]
-    fn a_connection_through_a_published_port_is_found() {
-        let at = |text: &str| text.parse::<SocketAddr>().unwrap();
-        let host = BTreeSet::from(["10.1.0.1", "192.0.2.2"].map(|ip| ip.parse::<IpAddr>().unwrap()));
-        let published = BTreeMap::from([
-            (NodeId(1), vec![at("0.0.0.0:17001")]),
-            (NodeId(2), vec![at("0.0.0.0:17002")]),
-            (NodeId(3), Vec::new()),
-        ]);
-        let find =
-            |to: &str| connection_through_host(NodeId(1), &[at("10.1.0.3:7001"), at(to)], &host, &published);
-        for address in ["10.1.0.1:17002", "192.0.2.2:17002"] {
-            assert_eq!(find(address), Some((NodeId(2), at(address))));
-        }
-        assert_eq!(find("10.1.0.2:17002"), None, "the address of a container");
-        assert_eq!(find("192.0.2.2:17001"), None, "its own port");
-        assert_eq!(find("192.0.2.2:22"), None, "a service of this machine");
-    }
 
     #[test]
     fn containers_are_inspected_after_a_killed_run_was_cleaned_up() {

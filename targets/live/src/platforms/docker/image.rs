@@ -1,8 +1,9 @@
-//! A container image that contains only one program.
+//! A container image that contains only one program, with its libraries if it has any.
 
 use super::engine::Engine;
 use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::{Path, PathBuf};
@@ -10,8 +11,6 @@ use std::process::Command;
 
 /// The path of the program in the image.
 const PROGRAM: &str = "tribunal";
-/// The block size of tar archives.
-const BLOCK: usize = 512;
 
 /// Returns the path of the program to put into the nodes' image: `named` or, if that is `None`, this program. It must be
 /// statically linked, because the image contains nothing else.
@@ -85,18 +84,39 @@ pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, St
     Ok(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
-/// Creates an image in the engine that contains only the file `program` and runs it. The image is named after the run.
+/// Creates an image in the engine that contains only the file `program` with its libraries, and runs it. The image is named after the run.
 ///
 /// # Errors
 /// If the program cannot be read, or the engine refuses the image.
 pub fn import(engine: &Engine, program: &Path, run: RunId) -> Result<(), HarnessError> {
-    let archive = File::open(program).and_then(archive);
-    let archive = archive.map_err(|why| HarnessError::new(format!("read {}", program.display()), why))?;
-    let label = format!("LABEL {LABEL}={run}");
-    let entry = format!("ENTRYPOINT [\"/{PROGRAM}\"]");
-    let args = ["import", "--change", &label, "--change", &entry, "-", &run.to_string()];
-    let result = engine.run_with_input(&args, archive);
-    result.map(|_| ()).map_err(|why| HarnessError::new("create an image for the nodes", why))
+    let unreadable = |why| HarnessError::new(format!("read {}", program.display()), why);
+    let libraries = libraries(program).map_err(unreadable)?;
+    let archive = archive(program, &libraries).map_err(unreadable)?;
+
+    let folders = BTreeSet::from_iter(libraries.iter().filter_map(|library| library.parent()?.to_str()));
+    let search_path =
+        (!folders.is_empty()).then(|| format!("ENV LD_LIBRARY_PATH={}", Vec::from_iter(folders).join(":")));
+    let name = run.to_string();
+    let changes = [format!("LABEL {LABEL}={run}"), format!("ENTRYPOINT [\"/{PROGRAM}\"]")];
+    let changes = changes.iter().chain(&search_path).flat_map(|change| ["--change", change.as_str()]);
+
+    let args = Vec::from_iter(["import"].into_iter().chain(changes).chain(["-", name.as_str()]));
+    let result = engine.run_with_input(&args, Cursor::new(archive));
+    result.map(|_| ()).map_err(|why| HarnessError::new("create an image with Tribunal's program", why))
+}
+
+/// Returns the shared libraries of a program, and the one that loads them.
+fn libraries(program: &Path) -> io::Result<Vec<PathBuf>> {
+    if File::open(program).and_then(is_static)? {
+        return Ok(Vec::new());
+    }
+    let listed =
+        Command::new("ldd").arg(program).output().map_err(|why| io::Error::other(format!("ldd: {why}")))?;
+    Ok(String::from_utf8_lossy(&listed.stdout)
+        .split_whitespace()
+        .filter(|word| word.starts_with('/'))
+        .map(PathBuf::from)
+        .collect())
 }
 
 /// Whether an ELF program has no interpreter (`PT_INTERP`), which would load shared libraries for it.
@@ -108,30 +128,18 @@ fn is_static(mut file: impl Read) -> io::Result<bool> {
     Ok(segments.iter().all(|(kind, _)| *kind != linux::elf::INTERPRETER))
 }
 
-/// Packs the program as the only file of a tar archive (POSIX.1-1988, ustar).
-fn archive(file: File) -> io::Result<impl Read + Send + 'static> {
-    let size = file.metadata()?.len();
-    let padding = usize::try_from(size.next_multiple_of(BLOCK as u64) - size).expect("less than a block");
-    // An archive ends with two empty blocks.
-    let end = vec![0; padding + 2 * BLOCK];
-    Ok(Cursor::new(header(size)).chain(file.take(size)).chain(Cursor::new(end)))
-}
-
-fn header(size: u64) -> Vec<u8> {
-    let mut header = vec![0; BLOCK];
-    let mut put = |at: usize, text: &str| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    put(0, PROGRAM);
-    put(100, "0000755");
-    put(108, "0000000");
-    put(116, "0000000");
-    put(124, &format!("{size:011o}"));
-    put(136, "00000000000");
-    put(148, "        ");
-    put(156, "0");
-    put(257, "ustar\x0000");
-    let sum: u32 = header.iter().map(|byte| u32::from(*byte)).sum();
-    header[148..156].copy_from_slice(format!("{sum:06o}\0 ").as_bytes());
-    header
+/// Packs the program into a tar archive, and its libraries at their paths.
+fn archive(program: &Path, libraries: &[PathBuf]) -> io::Result<Vec<u8>> {
+    let mut archive = tar::Builder::new(Vec::new());
+    let libraries =
+        libraries.iter().map(|library| (library.strip_prefix("/").unwrap_or(library), &**library));
+    for (name, file) in libraries.chain([(Path::new(PROGRAM), program)]) {
+        let (file, mut header) = (File::open(file)?, tar::Header::new_gnu());
+        header.set_size(file.metadata()?.len());
+        header.set_mode(0o755);
+        archive.append_data(&mut header, name, file)?;
+    }
+    archive.into_inner()
 }
 
 #[cfg(test)]
@@ -165,8 +173,7 @@ mod tests {
         let place = tempfile::tempdir().unwrap();
         let (original, packed) = (place.path().join("original"), place.path().join("tape"));
         std::fs::write(&original, [7; 1300]).unwrap();
-        io::copy(&mut archive(File::open(&original).unwrap()).unwrap(), &mut File::create(&packed).unwrap())
-            .unwrap();
+        std::fs::write(&packed, archive(&original, &[]).unwrap()).unwrap();
         let unpacked = Command::new("tar").arg("-xf").arg(&packed).arg("-C").arg(place.path()).status();
         assert!(unpacked.unwrap().success());
         let program = place.path().join(PROGRAM);

@@ -2,8 +2,9 @@
 //! (`external.rs`).
 //!
 //! The engine creates and removes containers. Faults are injected from the host, through a container's processes and
-//! its network namespace.
+//! its network namespace. For a Compose file, a helper container (`helper_container/`) can do that in place of this process.
 
+mod access;
 mod compose;
 mod container;
 mod container_control;
@@ -13,17 +14,20 @@ mod container_process;
 mod engine;
 mod engine_location;
 mod external;
+mod helper_container;
 mod image;
 mod leftovers;
 mod platform;
+mod published_ports;
 mod resources;
 mod selinux;
+mod site;
 mod tcp_sockets;
 mod undo_log;
 
 pub use compose::file::{ComposeFile, ComposeService};
 pub use compose::platform::{ComposePlatform, ComposeRun};
-pub use compose::project::{Project, ServiceNode};
+pub use compose::project::ServiceNode;
 pub use compose::running::containers as compose_containers;
 pub use compose::sources::split as compose_files;
 pub use container::{AttachedCommand, Container};
@@ -31,6 +35,7 @@ pub use container_info::{Attachment, ContainerInfo};
 pub use container_network::ContainerNetwork;
 pub use container_process::ContainerProcess;
 pub use engine::Engine;
+pub use helper_container::{COMMAND as HELPER_COMMAND, serve as serve_as_helper};
 pub use image::{program, pull_if_missing, unpack};
 pub use leftovers::{clean, remove};
 pub use platform::{ContainerizedSystem, DockerOptions, DockerPlatform};

@@ -1,6 +1,7 @@
 //! Docker Compose: the running containers of a file, and projects that a run creates from one.
 
 pub(crate) mod file;
+mod hosts;
 mod isolation;
 mod json;
 mod output;

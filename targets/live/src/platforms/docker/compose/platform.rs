@@ -1,8 +1,10 @@
-//! Runs the services of a Compose file as a project of the run. From then on they are treated like existing containers.
+//! Runs the services of a Compose file as a project of the run.
 
+use super::hosts::ComposeHosts;
+use super::project::{Project, ServiceNode};
 use crate::platform::{Hosts, Platform};
-use crate::platforms::docker::external::ExternalContainers;
-use crate::platforms::docker::{Engine, Project, ServiceNode};
+use crate::platforms::docker::access::Access;
+use crate::platforms::docker::{Engine, engine_location};
 use crate::platforms::runtime;
 use cluster::{Framing, HarnessError};
 use history::{FaultKind, NodeId, Rng};
@@ -29,12 +31,30 @@ pub struct ComposePlatform {
 #[doc(hidden)]
 #[derive(Debug, Clone)]
 pub struct ComposeRun {
-    /// The first file and its nodes.
-    pub platform: ComposePlatform,
-    /// The files that override it.
+    platform: ComposePlatform,
+    /// The files that override the first.
     pub overrides: Vec<PathBuf>,
     /// The directory in which the output of services is kept.
     pub logs: Option<PathBuf>,
+    /// Why a helper container must inject the faults, and the program `tribunal` for it.
+    helper: Option<(String, PathBuf)>,
+}
+
+impl ComposeRun {
+    /// Finds out whether this process can reach the containers of the engine. If not, `program` runs in a helper container.
+    pub fn new(platform: ComposePlatform, program: PathBuf) -> ComposeRun {
+        let helper = engine_location::obstacle(&Engine::new(&platform.command)).map(|why| (why, program));
+        ComposeRun { platform, overrides: Vec::new(), logs: None, helper }
+    }
+
+    fn access(&self, engine: &Engine) -> Result<Access, String> {
+        match &self.helper {
+            Some((why, program)) => {
+                engine.check_running().and_then(|()| Access::by_helper(engine, program, why))
+            }
+            None => engine.check_support().map(|()| Access::Direct(Box::default())),
+        }
+    }
 }
 
 impl Platform for ComposeRun {
@@ -47,19 +67,37 @@ impl Platform for ComposeRun {
         let ComposePlatform { command, file, nodes: services, start_timeout } = &self.platform;
         let failed = |why| HarnessError::new(format!("start the services of {}", file.display()), why);
         let engine = Engine::new(command);
-        engine.check_support().map_err(failed)?;
+        let access = Arc::new(self.access(&engine).map_err(failed)?);
 
         let services = nodes.iter().copied().zip(services.iter().cloned()).collect();
         let files: Vec<PathBuf> = [file].into_iter().chain(&self.overrides).cloned().collect();
-        let project = Project::up(engine.clone(), &files, services, *start_timeout, self.logs.clone())
-            .map_err(failed)?;
+        let project = Project::up(
+            (engine.clone(), Arc::clone(&access)),
+            &files,
+            services,
+            *start_timeout,
+            self.logs.clone(),
+        );
 
-        let containers = ExternalContainers::find(engine, nodes, (&project.containers(), Vec::new()), rng)?;
-        Ok((runtime()?, Arc::new(containers.of_project(project))))
+        let hosts = project
+            .and_then(|project| ComposeHosts::new(engine, access, project, rng.split("network").bits()));
+        Ok((runtime()?, Arc::new(hosts.map_err(failed)?)))
     }
 
     fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
-        self.platform.check_fault(kind)
+        match kind {
+            // The kernel of this machine does not matter then.
+            FaultKind::Partition | FaultKind::Packets if self.helper.is_some() => Ok(()),
+            _ => self.platform.check_fault(kind),
+        }
+    }
+
+    fn is_local(&self) -> bool {
+        self.helper.is_none()
+    }
+
+    fn has_node_namespaces(&self) -> bool {
+        true
     }
 }
 
@@ -70,14 +108,15 @@ impl Platform for ComposePlatform {
         framing: Framing,
         rng: &Rng,
     ) -> Result<(Runtime, Arc<dyn Hosts>), HarnessError> {
-        ComposeRun { platform: self.clone(), overrides: Vec::new(), logs: None }.set_up(nodes, framing, rng)
+        ComposeRun { platform: self.clone(), overrides: Vec::new(), logs: None, helper: None }
+            .set_up(nodes, framing, rng)
     }
 
     fn check_fault(&self, kind: FaultKind) -> Result<(), String> {
         match kind {
             FaultKind::Partition | FaultKind::Packets => linux::net::check_input_filter(),
-            FaultKind::Kill | FaultKind::Pause | FaultKind::Pressure => Ok(()),
-            _ => Err("the disks, clocks and members of a Compose file are out of reach: describe its services as [[process]]".to_owned()),
+            FaultKind::Kill | FaultKind::Pause | FaultKind::Pressure | FaultKind::Clock => Ok(()),
+            _ => Err("the disks and members of a Compose file are out of reach: describe its services as [[process]]".to_owned()),
         }
     }
 }

@@ -3,15 +3,16 @@
 
 use super::file::ComposeFile;
 use super::output::ServiceContainer;
+use crate::platforms::docker::access::Access;
 use crate::platforms::docker::container_info::ContainerInfo;
 use crate::platforms::docker::engine::Engine;
-use crate::platforms::docker::{leftovers, resources, tcp_sockets};
+use crate::platforms::docker::{leftovers, resources};
 use crate::run_id::{LABEL, RunId};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,7 @@ pub struct ServiceNode {
 #[derive(Debug)]
 pub struct Project {
     engine: Engine,
+    access: Arc<Access>,
     run: RunId,
     nodes: BTreeMap<NodeId, ServiceNode>,
     /// The nodes that are ready only when they listen on some port.
@@ -54,7 +56,7 @@ impl Project {
     /// # Errors
     /// If that fails: why. Nothing is left then.
     pub fn up(
-        engine: Engine,
+        (engine, access): (Engine, Arc<Access>),
         files: &[PathBuf],
         nodes: BTreeMap<NodeId, ServiceNode>,
         limit: Duration,
@@ -69,7 +71,7 @@ impl Project {
             |node: &ServiceNode| services.iter().any(|it| it.name == node.service && !it.ports.is_empty());
         let listeners = nodes.iter().filter(|(_, node)| has_ports(node)).map(|(id, _)| *id).collect();
         let run = RunId::new().map_err(|why| why.to_string())?;
-        let mut project = Project { engine, run, nodes, listeners, ready: Mutex::default(), logs };
+        let mut project = Project { engine, access, run, nodes, listeners, ready: Mutex::default(), logs };
         let mut containers = BTreeMap::<String, Vec<String>>::new();
         for (id, node) in &project.nodes {
             containers.entry(node.service.clone()).or_default().push(project.container(*id));
@@ -177,7 +179,7 @@ impl Project {
                 }
                 let grace = if info.has_ports() { GRACE_WITH_PORT } else { GRACE }.min(limit);
                 let may_listen = info.health().is_none() && begin.elapsed() < grace;
-                match self.listens_if_ready(*id, info) {
+                match self.listens_if_ready(*id, &info) {
                     Ok(true) => listening.push(*id),
                     Ok(false) if !may_listen => {}
                     Err(why) if begin.elapsed() >= limit => {
@@ -190,6 +192,7 @@ impl Project {
                     _ => late = Some(id),
                 }
             }
+            self.access.loss().map_or(Ok(()), Err)?;
             if late.is_none() {
                 self.listeners.extend(listening);
                 return Ok(());
@@ -199,12 +202,11 @@ impl Project {
     }
 
     /// Returns whether a node listens on some port. The error says why it is not ready.
-    fn listens_if_ready(&self, node: NodeId, info: ContainerInfo) -> Result<bool, String> {
+    fn listens_if_ready(&self, node: NodeId, info: &ContainerInfo) -> Result<bool, String> {
         if info.health().is_some_and(|health| health != "healthy") {
             return Err("is not healthy".to_owned());
         }
-        let process = info.process(&self.engine).ok().flatten().ok_or("is not running")?;
-        let mut ports = tcp_sockets::listening(&process).map_err(|_| "is not running")?;
+        let mut ports = self.access.sockets(info)?.ok_or("is not running")?.listening;
         ports.retain(|address| !address.ip().is_loopback());
         match self.client_port(node) {
             Some(port) if !ports.iter().any(|address| address.port() == port) => {
@@ -218,7 +220,7 @@ impl Project {
     /// Finds out whether a node has become ready, for [`Project::is_ready`]. It blocks for a moment.
     pub fn observe(&self, node: NodeId) {
         let info = ContainerInfo::of(&self.engine, &self.container(node));
-        match info.and_then(|info| self.listens_if_ready(node, info)) {
+        match info.and_then(|info| self.listens_if_ready(node, &info)) {
             Ok(_) => drop(self.ready.lock().unwrap_or_else(PoisonError::into_inner).insert(node)),
             Err(_) => sleep(POLL_INTERVAL),
         }
@@ -243,8 +245,13 @@ impl Project {
         self.run.object_name(format!("n{}", node.0))
     }
 
+    /// Returns each node with the names of its service and of its container.
+    pub fn nodes(&self) -> impl Iterator<Item = (NodeId, &str, String)> {
+        self.nodes.iter().map(|(id, node)| (*id, &*node.service, self.container(*id)))
+    }
+
     /// Returns the names of the containers of the nodes, in their order.
-    pub fn containers(&self) -> Vec<String> {
+    fn containers(&self) -> Vec<String> {
         self.nodes.keys().map(|node| self.container(*node)).collect()
     }
 

@@ -1,0 +1,160 @@
+//! Scenarios of a definition: which of them a sweep runs, and what the seed draws for a test of one.
+
+use super::{DEFAULT_RATE, Setting, TestSpec, TxnLength};
+use cluster::HarnessError;
+use history::{Rng, typed};
+use linux::virtual_time::Supervisor;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use systems::internal::{Description, SCENARIO_SETTING, Scenario, SystemSpec};
+use systems::{SettingRange, command};
+
+/// The options of a test that a scenario can have.
+const OPTIONS: &str = "nodes, workload, rate, concurrency, keys, ops_per_key, txn_length, timeout, time_limit, nemesis_interval, disk_model";
+/// How long the command `needs` may take.
+const NEEDS_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Returns the scenario of a system, if its settings select one.
+pub fn of(system: &SystemSpec) -> Option<&Scenario> {
+    if let SystemSpec::Defined(definition) = system { definition.scenario() } else { None }
+}
+
+/// Fills in what a test leaves open with values of its scenario, if it has one. They become part of the command that repeats the run.
+///
+/// # Errors
+/// If the scenario has an unknown option or an invalid value.
+pub fn draw(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSpec, HarnessError> {
+    let Some(scenario) = of(system).filter(|_| spec.operations.is_none()) else { return Ok(spec) };
+    // Each value has its own stream, so that a given or a new one does not change the others.
+    let value =
+        |name: &str, range: &SettingRange| range.draw(&mut Rng::new(seed).split("scenario").split(name));
+
+    for (name, range) in &scenario.options {
+        let refused =
+            |why| HarnessError::new(format!("use `options.{name}` of the scenario {}", scenario.name), why);
+        fill_in(&mut spec, name, value(name, range).trim_matches('"')).map_err(refused)?;
+    }
+
+    let add = |given: &mut Vec<Setting>, ranges: &BTreeMap<String, SettingRange>| {
+        for (name, range) in ranges {
+            if given.iter().all(|setting| setting.0.split('=').next() != Some(name)) {
+                given.push(Setting::new(format!("{name}={}", value(name, range))));
+            }
+        }
+    };
+    add(&mut spec.set, &scenario.set);
+    add(&mut spec.client_option, &scenario.client);
+    Ok(spec)
+}
+
+/// Gives an option this value, unless the test has another than the default.
+fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> {
+    fn number<N: std::str::FromStr>(text: &str) -> Result<N, String> {
+        text.parse().map_err(|_| format!("{text:?} is no suitable number"))
+    }
+    fn open<T>(option: &mut Option<T>, value: T) {
+        option.get_or_insert(value);
+    }
+
+    match &*typed::name(option) {
+        "nodes" => open(&mut spec.nodes, number(text)?),
+        "workload" => open(&mut spec.workload, text.to_owned()),
+        "concurrency" => open(&mut spec.concurrency, text.to_owned()),
+        "keys" => open(&mut spec.keys, number(text)?),
+        "ops-per-key" => open(&mut spec.ops_per_key, number(text)?),
+        "txn-length" => open(&mut spec.txn_length, TxnLength(1, number(text)?)),
+        "timeout" => open(&mut spec.timeout, nemesis::duration(text)?),
+        // These faults have their own times.
+        "nemesis-interval" if spec.faults.is_written() => {}
+        "nemesis-interval" => open(&mut spec.nemesis_interval, nemesis::duration(text)?),
+        "disk-model" => {
+            open(&mut spec.disk_model, serde_json::from_value(text.into()).map_err(|why| why.to_string())?)
+        }
+        "rate" if spec.rate == DEFAULT_RATE => spec.rate = number(text)?,
+        "time-limit" if spec.time_limit == TestSpec::new("").time_limit => {
+            spec.time_limit = nemesis::duration(text)?
+        }
+        "rate" | "time-limit" => {}
+        _ => return Err(format!("a scenario has no such option; its options: {OPTIONS}")),
+    }
+    Ok(())
+}
+
+/// Returns the further options of a sweep's tests for each scenario that can run here, and warns of the others. `on` is the value of
+/// `--on`, if it was given.
+pub fn for_sweep(definition: &Description, on: Option<&str>) -> Vec<Vec<String>> {
+    let options = |scenario: &Scenario| {
+        if let Err(why) = check_needs(scenario, definition, on) {
+            tracing::warn!("the scenario {} of {} is left out: {why}", scenario.name, definition.name);
+            return None;
+        }
+        let target =
+            ["--on", "sim"].into_iter().filter(|_| scenario.simulated && on.is_none()).map(str::to_owned);
+        Some(target.chain(["--set".to_owned(), format!("{SCENARIO_SETTING}={}", scenario.name)]).collect())
+    };
+    definition.scenarios.iter().filter_map(options).collect()
+}
+
+fn check_needs(scenario: &Scenario, definition: &Description, on: Option<&str>) -> Result<(), String> {
+    if scenario.simulated {
+        on.filter(|on| *on != "sim")
+            .map_or_else(Supervisor::check_support, |_| Err("it needs --on sim".to_owned()))?;
+    }
+    if scenario.needs.is_empty() {
+        return Ok(());
+    }
+
+    let command = command::prepare(&scenario.needs, definition.home.as_deref().unwrap_or(Path::new(".")))?;
+    let finished = command::run(command, NEEDS_TIMEOUT, None).and_then(command::Finished::success);
+    finished.map(drop).map_err(|why| format!("its command `needs` has failed: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    const DEFINITION: &str = "name = 'a'
+        settings.sync = 'never'
+        process = [{ name = 'a', start = ['a'] }]
+        scenario = [
+            { name = 'single', set.sync = 'always', options = { nodes = 1, rate = [0, 50], time_limit = '5s' } },
+            { name = 'points', simulated = true, options.nodse = 1 },
+            { name = 'missing', needs = ['false'] },
+        ]";
+
+    fn drawn(spec: TestSpec, name: &str, seed: u64) -> Result<TestSpec, HarnessError> {
+        let system = SystemSpec::Defined(Arc::new(Description::parse(DEFINITION, None).unwrap()));
+        draw(spec, &system.with_options(&[format!("scenario={name}")], &[])?, seed)
+    }
+
+    #[test]
+    fn a_scenario_fills_in_what_the_test_leaves_open() {
+        let all = Vec::from_iter((0..20).map(|seed| drawn(TestSpec::new("a"), "single", seed).unwrap()));
+        assert!(all.iter().all(|it| it.nodes == Some(1)
+            && it.time_limit.as_secs() == 5
+            && it.set[0].0 == "sync=\"always\""));
+        assert_eq!(BTreeSet::from_iter(all.iter().map(|it| it.rate as u32)), [0, 50].into());
+
+        let given =
+            TestSpec { nodes: Some(3), rate: 7.0, set: vec![Setting::new("sync=x")], ..TestSpec::new("a") };
+        assert_eq!(
+            drawn(given.clone(), "single", 1).unwrap(),
+            TestSpec { time_limit: Duration::from_secs(5), ..given }
+        );
+    }
+
+    #[test]
+    fn mistakes_are_named_and_a_sweep_leaves_out_what_cannot_run() {
+        let error = |name| drawn(TestSpec::new("a"), name, 1).unwrap_err().to_string();
+        assert!(
+            error("points").contains("`options.nodse`")
+                && error("singel").contains("scenarios: missing, points, single")
+        );
+
+        let definition = Description::parse(DEFINITION, None).unwrap();
+        assert_eq!(for_sweep(&definition, Some("netns")), [["--set", "scenario=single"]]);
+    }
+}

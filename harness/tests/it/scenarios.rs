@@ -1,0 +1,66 @@
+//! Scenarios of definitions, and checks that compare replicas.
+
+use crate::applications::Project;
+
+/// Three nodes that only have a file. The check exists in the second scenario.
+const FILES: &str = r#"name = "files"
+    settings.first = "a"
+    scenario = [{ name = "plain" }, { name = "compared", set.first = "b" }, { name = "missing", needs = ["false"] }]
+
+    [[process]]
+    name = "idle"
+    setup = ["sh", "-c", "echo {{ settings.first }} > {{ data }}/state"]
+    start = ["sleep", "600"]
+
+    [[check]]
+    name = "all files are equal"
+    scenarios = ["compared"]
+    replicas = ["cat", "{{ data }}/state"]
+    within = "1s""#;
+
+#[test]
+fn a_replica_that_differs_is_an_anomaly_in_the_scenario_that_compares_them() {
+    let project = Project::votes(FILES);
+    project.write("differ.sh", "echo c > $TRIBUNAL_RUN/nodes/n2/data/state");
+    let up = |scenario: &str, command: &str| {
+        format!("up app.toml --on local --set scenario={scenario} -- {command}")
+    };
+
+    assert!(project.expect(0, &up("compared", "true")).out.contains("same state after the repairs: 3"));
+    project.expect(0, &up("plain", "sh differ.sh"));
+
+    project.expect(1, &up("compared", "sh differ.sh"));
+    let story = project.reports()["all files are equal"]["anomalies"][0]["story"].clone();
+    let expected =
+        "n2 differs from n1, n3.\nLines that it lacks (1):\n  b\nLines that it has instead (1):\n  c";
+    assert!(story.as_str().is_some_and(|story| story.ends_with(expected)), "{story}");
+}
+
+#[test]
+fn a_sweep_has_each_scenario_that_can_run_unless_the_user_has_chosen_settings() {
+    // Without a client or a suite, each test is refused at once.
+    let project = Project::votes(FILES);
+    let sweep = |options: &str| {
+        project.command(&format!("sweep app.toml --seeds 3 -- --on local{options}")).output().unwrap()
+    };
+
+    let all = sweep("");
+    assert!(all.stdout.starts_with(b"6 tests"), "{all:?}");
+    assert!(
+        String::from_utf8_lossy(&all.stderr).contains("the scenario missing of files is left out"),
+        "{all:?}"
+    );
+    assert!(sweep(" --set first=x").stdout.starts_with(b"3 tests"));
+}
+
+#[test]
+#[ignore = "real: needs Redis and namespaces"]
+fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up() {
+    let project = Project::votes("");
+    for (scenario, shown) in [("durable", "crash"), ("replica", "same state after the repairs: 3")] {
+        let line = format!(
+            "test redis --swarm --set scenario={scenario} --on sim --seed 2 --time-limit 6s --rate 20"
+        );
+        assert!(project.expect(0, &line).out.contains(shown), "{scenario}");
+    }
+}

@@ -1,0 +1,30 @@
+//! Faults of the resolution of names. Their nodes are those that look names up.
+
+use crate::Selector;
+use crate::description::{Draw, Effect, FaultType, Variant};
+use crate::intent::Intent;
+use crate::parameters::{Parameter, Unit};
+use history::Rng;
+
+pub const NAMES: FaultType = FaultType {
+    variants: &[
+        Variant::new("fail", "the name server reports a failure (SERVFAIL)"),
+        Variant::new("unknown", "it reports that the name does not exist (NXDOMAIN)"),
+        Variant::new("late", "it answers late").with(&DELAY),
+    ],
+    parameters: &[DELAY],
+    draw,
+    ..FaultType::new("dns", Effect::Network, "names fail to resolve, or resolve late; not in `all`")
+};
+
+const DELAY: Parameter =
+    Parameter::new("delay", Unit::Milliseconds, "how late the answer is; by default 3 s")
+        .within(1, 3_600_000)
+        .of(&["late"]);
+
+fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
+    let variant = draw.given.variant.or_else(|| rng.pick(NAMES.variants)).map_or("", |variant| variant.name);
+    // A random node might be one that looks nothing up.
+    let of = if draw.is_open { Selector::All } else { draw.of.clone() };
+    Intent { parameters: draw.given.parameters.clone().drawn(rng), ..draw.intent(variant).of(of) }
+}

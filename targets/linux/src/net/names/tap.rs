@@ -1,0 +1,76 @@
+//! Changes or delays the responses of name servers, in the network namespace of the programs that wait for them.
+//!
+//! ```text
+//! table inet tribunal-tap-QUEUE { chain responses { type filter hook input; udp sport 53 queue } }
+//! ```
+
+use super::{NameFault, Query};
+use crate::net::impaired::queue::Packet;
+use crate::net::namespace::Namespace;
+use crate::net::netlink::NetError;
+use crate::net::requests::tcp_packet::checksum;
+use crate::net::table::{Comparison, Header, Hook, Property, Rule};
+use crate::net::tap::{Handled, Tap, TapChain};
+use std::sync::mpsc::{self, Receiver};
+
+const PORT: u16 = 53;
+const UDP_HEADER: usize = 8;
+
+/// A fault of names in one network namespace. It ends when this is dropped.
+#[derive(Debug)]
+pub struct NameTap {
+    _tap: Tap,
+    names: Receiver<String>,
+}
+
+impl NameTap {
+    /// Begins the fault.
+    ///
+    /// # Errors
+    /// If the kernel refuses.
+    pub fn install(network: &Namespace, fault: NameFault) -> Result<NameTap, NetError> {
+        let responses = || {
+            let udp = Rule::new("for responses of name servers").load(0, Property::Transport);
+            let udp = udp.only_if(Comparison::Equal, &[libc::IPPROTO_UDP as u8]);
+            let rule =
+                udp.load_bytes(Header::Transport, 0, 2).only_if(Comparison::Equal, &PORT.to_be_bytes());
+            vec![TapChain { name: "responses", hook: Hook::Input, rules: vec![rule] }]
+        };
+
+        let (report, names) = mpsc::channel();
+        let handle = move |packet: &mut Packet| {
+            let Some((name, changed)) = under_fault(packet.bytes(), fault) else {
+                return Handled::Deliver(None);
+            };
+            let _unwanted = report.send(name);
+            if let NameFault::Delay(time) = fault {
+                return Handled::Hold(time);
+            }
+            packet.replace(changed);
+            Handled::Deliver(None)
+        };
+        Ok(NameTap { _tap: Tap::install(network, &responses, handle)?, names })
+    }
+
+    /// Returns the names whose lookups were hit since the last call.
+    pub fn take_names(&self) -> Vec<String> {
+        self.names.try_iter().collect()
+    }
+}
+
+/// Returns the name that an IPv4 packet with a response is about, and the packet with the response of a fault instead.
+fn under_fault(packet: &[u8], fault: NameFault) -> Option<(String, Vec<u8>)> {
+    let ip_header = 4 * usize::from(packet.first().filter(|first| **first >> 4 == 4)? & 0xf);
+    let (headers, message) = packet.split_at_checked(ip_header + UDP_HEADER)?;
+    let query = Query::parse(message)?;
+    let mut changed = [headers, &query.response(fault, &[])].concat();
+
+    // UDP needs no checksum.
+    let length = changed.len();
+    for (at, value) in [(2, length), (10, 0), (ip_header + 4, length - ip_header), (ip_header + 6, 0)] {
+        changed[at..at + 2].copy_from_slice(&(value as u16).to_be_bytes());
+    }
+    let sum = checksum(&changed[..ip_header]);
+    changed[10..12].copy_from_slice(&sum);
+    Some((query.name, changed))
+}

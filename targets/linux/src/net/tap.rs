@@ -1,0 +1,136 @@
+//! Passes some packets of a network namespace through a function of this process.
+//!
+//! The kernel removes the table and the queue of a tap when this process ends, however it does.
+
+use super::impaired::packet::wait;
+use super::impaired::queue::{LONGEST, Packet, Queue};
+use super::namespace::Namespace;
+use super::netlink::{NetError, Socket};
+use super::table::{Chain, Family, Hook, Rule, Table};
+use std::io;
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// After the chains of other faults, so that a tap sees no packet which they drop.
+const PRIORITY: i32 = 300;
+
+/// A tap. It ends when this is dropped, and delivers the packets that it holds.
+#[derive(Debug)]
+pub(super) struct Tap {
+    /// The thread ends when this is closed.
+    alive: Option<UnixStream>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// The packets that a tap gets at one hook: those that fulfil the conditions of one of the rules.
+pub(super) struct TapChain {
+    pub name: &'static str,
+    pub hook: Hook,
+    pub rules: Vec<Rule>,
+}
+
+/// What becomes of a packet.
+pub(super) enum Handled {
+    /// It is delivered, and perhaps followed by another one.
+    Deliver(Option<Vec<u8>>),
+    Hold(Duration),
+    Drop,
+}
+
+/// What the thread works with. The table comes first, so that no rule outlasts the queue.
+struct Worker<H> {
+    _table: Table,
+    queue: Arc<Queue>,
+    handle: H,
+    /// The packets that wait, each with the end of its delay.
+    held: Vec<(Instant, Packet)>,
+}
+
+impl Tap {
+    /// Passes the packets of these chains to `handle`, which may change them.
+    pub fn install(
+        network: &Namespace,
+        chains: &dyn Fn() -> Vec<TapChain>,
+        handle: impl FnMut(&mut Packet) -> Handled + Send + 'static,
+    ) -> Result<Tap, NetError> {
+        let queue = Arc::new(Queue::open(network)?);
+        // Kernels support one of two expressions for a queue, or both.
+        let table = table(network, chains(), queue.number, Rule::queue)
+            .or_else(|_| table(network, chains(), queue.number, Rule::queue_as_iptables))?;
+
+        let worker = Worker { _table: table, queue, handle, held: Vec::new() };
+        let start = || {
+            let (alive, ended) = UnixStream::pair()?;
+            let thread =
+                std::thread::Builder::new().name("tap".to_owned()).spawn(move || worker.run(&ended))?;
+            Ok(Tap { alive: Some(alive), thread: Some(thread) })
+        };
+        start().map_err(|error: io::Error| NetError::new("start a thread for a packet queue", error))
+    }
+}
+
+impl Drop for Tap {
+    fn drop(&mut self) {
+        self.alive = None;
+        let _ended = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+fn table(
+    network: &Namespace,
+    chains: Vec<TapChain>,
+    queue: u16,
+    lead: fn(Rule, u16) -> Rule,
+) -> Result<Table, NetError> {
+    let chain = |TapChain { name, hook, rules }| Chain {
+        name,
+        hook,
+        priority: PRIORITY,
+        rules: rules.into_iter().map(|rule| lead(rule, queue)).collect(),
+    };
+
+    let socket = network.inside(|| Socket::open(libc::NETLINK_NETFILTER)).and_then(|socket| socket);
+    let socket = socket.map_err(|error| NetError::new("open a netlink socket for nftables", error))?;
+    let mut table = Table::new(socket, Family::Inet, &format!("tribunal-tap-{queue}"));
+    table.make(&[], chains.into_iter().map(chain).collect())?;
+    Ok(table)
+}
+
+impl<H: FnMut(&mut Packet) -> Handled> Worker<H> {
+    /// Handles packets until `ended` is closed at its other end. Whatever an error loses here is a lost packet to the programs.
+    fn run(mut self, ended: &UnixStream) {
+        let mut buffer = vec![0; LONGEST];
+        loop {
+            let limit = self.held.iter().map(|(due, _)| due.saturating_duration_since(Instant::now())).min();
+            let is_over = wait(&[ended.as_fd(), self.queue.as_fd()], limit).is_ok_and(|ready| ready[0]);
+            // A busy server must not keep its fault from ending.
+            for _ in 0..1_000 {
+                let Ok(Some(packet)) = self.queue.next(&mut buffer) else { break };
+                let _lost = self.pass(packet);
+            }
+
+            let now = Instant::now();
+            self.held
+                .extract_if(.., |(due, _)| is_over || *due <= now)
+                .for_each(|(_, packet)| drop(packet.deliver()));
+            if is_over {
+                return;
+            }
+        }
+    }
+
+    fn pass(&mut self, mut packet: Packet) -> io::Result<()> {
+        match (self.handle)(&mut packet) {
+            Handled::Deliver(further) => {
+                packet.deliver()?;
+                further.map_or(Ok(()), |further| self.queue.send(&further))?;
+            }
+            Handled::Hold(time) => self.held.push((Instant::now() + time, packet)),
+            Handled::Drop => {}
+        }
+        Ok(())
+    }
+}

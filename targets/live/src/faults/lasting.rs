@@ -1,0 +1,101 @@
+//! Faults that hit single things until their repair, such as requests. One counts as installed when it has hit the first, and its repair
+//! names all that it has hit.
+
+use super::{Injector, PendingResult};
+use history::fact;
+use history::internal::{Evidence, FaultResult, Kind};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+/// How often a fault is asked for what it has hit.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How many hits of one repair are recorded as data, and how many of them its sentence names.
+const MAX_FACTS: usize = 2_000;
+const MAX_NAMED: usize = 5;
+
+/// The faults that are in force, by the names of their kinds.
+#[derive(Default)]
+pub struct LastingFaults(Mutex<BTreeMap<String, Vec<Lasting>>>);
+
+struct Lasting {
+    /// What must be undone before the next fault begins. It is dropped at the repair.
+    _guard: Box<dyn Send>,
+    /// The task ends the rest of the fault when this is dropped.
+    _alive: watch::Sender<()>,
+    task: JoinHandle<Hits>,
+}
+
+/// What one fault has hit.
+pub struct Hits {
+    all: Vec<Evidence>,
+    first: Option<oneshot::Sender<Evidence>>,
+    ended: watch::Receiver<()>,
+}
+
+impl LastingFaults {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<Lasting>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Hits {
+    /// Waits a moment, and returns whether the fault is to be repaired.
+    pub async fn is_over(&mut self) -> bool {
+        timeout(POLL_INTERVAL, self.ended.changed()).await.is_ok()
+    }
+
+    pub fn record(&mut self, hit: Evidence) {
+        let _unwanted = self.first.take().map(|first| first.send(hit.clone()));
+        self.all.push(hit);
+    }
+}
+
+/// Lets `follow` record the hits of a fault, and end the fault at the repair of its kind. The result is known at the first hit, or at
+/// that repair, which drops `guard` at once.
+pub fn begin<F>(
+    injector: &Injector,
+    kind: &Kind,
+    guard: impl Send + 'static,
+    follow: impl FnOnce(Hits) -> F,
+) -> PendingResult
+where
+    F: Future<Output = Hits> + Send + 'static,
+{
+    let ((alive, ended), (report, first)) = (watch::channel(()), oneshot::channel());
+    let task = tokio::spawn(follow(Hits { all: Vec::new(), first: Some(report), ended }));
+    injector.lasting.lock().entry(kind.to_string()).or_default().push(Lasting {
+        _guard: Box::new(guard),
+        _alive: alive,
+        task,
+    });
+
+    let idle = || FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned());
+    Box::pin(async move { first.await.map_or_else(|_| idle(), FaultResult::Installed) })
+}
+
+/// Ends the faults of a kind, and names what they have hit. `what` is the word for these things.
+pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingResult {
+    let lasting = injector.lasting.lock().remove(kind).unwrap_or_default();
+    let tasks = Vec::from_iter(lasting.into_iter().map(|lasting| lasting.task));
+
+    Box::pin(async move {
+        let mut hits = Vec::new();
+        for task in tasks {
+            hits.extend(task.await.map(|hits| hits.all).unwrap_or_default());
+        }
+
+        let count = hits.len();
+        let mut all = fact!("repaired", "{what} that were hit: {count}", count);
+        for (place, hit) in hits.into_iter().take(MAX_FACTS).enumerate() {
+            match place < MAX_NAMED {
+                true => all = all.and("; ", hit),
+                false => all.facts.extend(hit.facts),
+            }
+        }
+        FaultResult::Installed(all)
+    })
+}

@@ -1,0 +1,88 @@
+//! Faults of the resolution of names. One counts as installed when it has hit the first lookup.
+
+mod name_server;
+
+use super::lasting::{self, Hits};
+use super::namespaces::{in_namespaces, new_number};
+use super::{Injector, Mechanism, PendingResult, at_once, tampering};
+use crate::control::namespaces::NamespaceRequest;
+use history::internal::{Evidence, FaultResult, OpenFault};
+use history::{NodeId, fact};
+use linux::net::internal::NameFault;
+use name_server::NameServer;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+pub const NAMES: Mechanism = Mechanism {
+    kind: KIND,
+    check: tampering::check,
+    inject,
+    repair: |injector| lasting::repair(injector, KIND, "lookups"),
+};
+
+const KIND: &str = "dns";
+/// Below the time after which the resolver of glibc asks again.
+const USUAL_DELAY: Duration = Duration::from_secs(3);
+
+/// Where the lookups under a fault arrive.
+enum Lookups {
+    /// The nodes have a name server, whose responses are changed under this number.
+    Tapped(u64),
+    /// They have hosts files, and ask this server instead.
+    Served(Weak<Mutex<NameServer>>),
+}
+
+fn inject(injector: &Arc<Injector>, open: OpenFault) -> PendingResult {
+    let fault = match open.variant.as_deref() {
+        Some("unknown") => NameFault::Unknown,
+        Some("late") => {
+            NameFault::Delay(tampering::number(&open, "delay").map_or(USUAL_DELAY, Duration::from_millis))
+        }
+        _ => NameFault::Fail,
+    };
+
+    let cluster = &injector.cluster;
+    let lookups = if cluster.hosts.has_name_server() {
+        let number = new_number();
+        let request = NamespaceRequest::DisturbNames { number, fault, nodes: open.nodes };
+        in_namespaces(cluster, request).map(|()| (Lookups::Tapped(number), None))
+    } else {
+        let server = NameServer::start(cluster, &open.nodes, fault).map(Mutex::new).map(Arc::new);
+        server.map(|server| (Lookups::Served(Arc::downgrade(&server)), Some(server)))
+    };
+    match lookups {
+        Ok((lookups, server)) => lasting::begin(injector, &open.kind, server, |hits| {
+            follow(Arc::clone(injector), (lookups, fault), hits)
+        }),
+        Err(why) => at_once(FaultResult::Skipped(why)),
+    }
+}
+
+/// Records the hits of a fault, and ends it at its repair.
+async fn follow(injector: Arc<Injector>, (lookups, fault): (Lookups, NameFault), mut hits: Hits) -> Hits {
+    let mut is_over = false;
+    while !is_over {
+        is_over = hits.is_over().await;
+        let found: Vec<(NodeId, String)> = match &lookups {
+            Lookups::Tapped(number) => {
+                let request = NamespaceRequest::TakeLookups { number: *number, ends: is_over };
+                in_namespaces(&injector.cluster, request).unwrap_or_default()
+            }
+            Lookups::Served(server) => {
+                server.upgrade().and_then(|server| Some(server.lock().ok()?.serve())).unwrap_or_default()
+            }
+        };
+        found.into_iter().for_each(|(node, name)| hits.record(evidence(&injector, node, &name, fault)));
+    }
+    hits
+}
+
+fn evidence(injector: &Injector, node: NodeId, name: &str, fault: NameFault) -> Evidence {
+    let what = match fault {
+        NameFault::Fail => "has failed",
+        NameFault::Unknown => "has found no such name",
+        NameFault::Delay(_) => "was delayed",
+    };
+    let caller = injector.cluster.system.node_name(node);
+    fact!("lookup", "{caller}: the lookup of {name} {what}", node, name)
+}

@@ -1,0 +1,166 @@
+//! The way to the machine of an engine's containers: this process, or a helper container.
+
+use super::container::Init;
+use super::container_info::ContainerInfo;
+use super::engine::Engine;
+use super::helper_container::Helper;
+use super::site::{Site, SiteRequest, Sockets, network_identity};
+use crate::link::{LinkCondition, LinkCounts};
+use crate::network::{Network, TrafficUnit};
+use history::{Link, LinkFault, NodeId};
+use linux::process::Process;
+use nix::unistd::Pid;
+use serde::de::DeserializeOwned;
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, Once};
+
+/// The advice if a helper does not start.
+const NEEDS: &str = "The engine must allow a privileged container with the processes and the network of its machine, and that must have \
+                     the same processor as this one. Otherwise run Tribunal as root on that machine";
+
+/// Executes requests where the containers run.
+pub enum Access {
+    Direct(Box<Site>),
+    Helper(Helper),
+}
+
+impl Access {
+    /// Starts a helper with the program `tribunal`. `why` says what stands in the way of this process.
+    ///
+    /// # Errors
+    /// If it does not start.
+    pub fn by_helper(engine: &Engine, program: &Path, why: &str) -> Result<Access, String> {
+        static ANNOUNCED: Once = Once::new();
+        ANNOUNCED.call_once(|| tracing::warn!("{why}, so a privileged helper container injects the faults"));
+
+        let started = Helper::start(engine, program)
+            .and_then(|helper| helper.execute(&SiteRequest::Identity).map(|_| helper));
+        started
+            .map(Access::Helper)
+            .map_err(|error| format!("{why}, so it needs a helper container, but {error}. {NEEDS}"))
+    }
+
+    /// Executes a request, and returns its answer.
+    ///
+    /// # Errors
+    /// If it fails, or the helper is lost.
+    pub fn ask<T: DeserializeOwned>(&self, request: SiteRequest) -> Result<T, String> {
+        let answer = match self {
+            Access::Direct(site) => site.execute(request).map_err(|why| why.to_string()),
+            Access::Helper(helper) => helper.execute(&request),
+        };
+        serde_json::from_value(answer?).map_err(|why| format!("{why}; please report this bug"))
+    }
+
+    /// Returns the helper, if this process cannot connect to the addresses of containers.
+    pub fn helper_in_other_network(&self) -> Option<&Helper> {
+        let Access::Helper(helper) = self else { return None };
+        let its = self.ask::<String>(SiteRequest::Identity).ok();
+        (its.is_none() || its != network_identity()).then_some(helper)
+    }
+
+    /// Returns why no more requests can be executed; `None` while they can.
+    pub fn loss(&self) -> Option<String> {
+        if let Access::Helper(helper) = self { helper.loss() } else { None }
+    }
+
+    /// Returns the TCP sockets of a container; `None` if it is not running.
+    ///
+    /// # Errors
+    /// Those of [`Access::ask`].
+    pub fn sockets(&self, container: &ContainerInfo) -> Result<Option<Sockets>, String> {
+        container.reported().map_or(Ok(None), |reported| self.ask(SiteRequest::Sockets(reported)))
+    }
+
+    /// Makes a container the one of a node, and returns its process; `None` if it is not running.
+    ///
+    /// # Errors
+    /// Those of [`Access::ask`].
+    pub fn register(
+        self: &Arc<Self>,
+        node: NodeId,
+        container: &ContainerInfo,
+    ) -> Result<Option<Arc<dyn Init>>, String> {
+        let Some(reported) = container.reported() else { return Ok(None) };
+        let process: Option<Process> = self.ask(SiteRequest::Register(node, reported))?;
+        Ok(process.map(|process| Arc::new(Registered { access: Arc::clone(self), process }) as Arc<dyn Init>))
+    }
+
+    /// Ends the faults that would keep the engine from removing containers, and removes the helper.
+    ///
+    /// # Errors
+    /// If something is left: what.
+    pub fn close(&self) -> Result<(), String> {
+        match self {
+            Access::Direct(site) => site.release(),
+            Access::Helper(helper) => helper.remove()?,
+        }
+        Ok(())
+    }
+
+    fn conditions(&self) -> Result<Vec<(Link, LinkCondition)>, String> {
+        let links: Vec<(Link, bool, LinkFault)> = self.ask(SiteRequest::Links)?;
+        Ok(links
+            .into_iter()
+            .map(|(link, cut, impairment)| (link, LinkCondition { cut, impairment }))
+            .collect())
+    }
+}
+
+impl Network for Access {
+    fn traffic_unit(&self) -> TrafficUnit {
+        TrafficUnit::Packets
+    }
+
+    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
+        // The faults of a lost helper have ended with it.
+        let conditions = self.conditions().unwrap_or_default();
+        conditions.into_iter().filter(|(_, condition)| which(*condition)).map(|(link, _)| link).collect()
+    }
+
+    fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
+        // Links that become alike are changed together, so that a partition begins at once.
+        let (before, mut groups) = (self.conditions()?, Vec::<(LinkCondition, Vec<Link>)>::new());
+        for link in links {
+            let mut condition =
+                before.iter().find(|(known, _)| known == link).map(|(_, it)| *it).unwrap_or_default();
+            change(&mut condition);
+            match groups.iter_mut().find(|(of_group, _)| *of_group == condition) {
+                Some((_, group)) => group.push(*link),
+                None => groups.push((condition, vec![*link])),
+            }
+        }
+        groups
+            .into_iter()
+            .try_for_each(|(it, links)| self.ask(SiteRequest::SetLinks(links, it.cut, it.impairment)))
+    }
+
+    fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+        self.ask(SiteRequest::Counts(links.to_vec()))
+    }
+}
+
+/// The init process of a node's container.
+#[derive(Debug)]
+struct Registered {
+    access: Arc<Access>,
+    process: Process,
+}
+
+impl Init for Registered {
+    fn pid(&self) -> Pid {
+        Pid::from_raw(self.process.pid.cast_signed())
+    }
+
+    /// The loss of the helper must not look like an exit of the node.
+    fn is_alive(&self) -> bool {
+        self.access.ask(SiteRequest::IsAlive(self.process)).unwrap_or(true)
+    }
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if let Access::Direct(_) = self { "Direct" } else { "Helper" })
+    }
+}

@@ -1,0 +1,280 @@
+//! The containers of a project as the hosts of a cluster. All of them are removed at the end, so no fault needs an undo log.
+
+use super::project::Project;
+use crate::control::namespaces::NamespaceRequest;
+use crate::control::node_control::NodeControl;
+use crate::control::transport::Transport;
+use crate::network::Network;
+use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
+use crate::platforms::docker::access::Access;
+use crate::platforms::docker::container::output_command;
+use crate::platforms::docker::helper_container::Mirror;
+use crate::platforms::docker::site::SiteRequest;
+use crate::platforms::docker::{
+    AttachedCommand, Attachment, Container, ContainerInfo, Engine, published_ports,
+};
+use agent::protocol::{Answer, Request};
+use cluster::{Addresses, ClockTimes, HarnessError, NodeCommand, NodeConfig};
+use history::NodeId;
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc::UnboundedSender;
+
+/// How often it is checked whether the helper is lost.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The services of a running project.
+pub struct ComposeHosts {
+    engine: Engine,
+    access: Arc<Access>,
+    /// The way to the ports of the containers, if they are in another network.
+    mirror: Option<Mirror>,
+    services: BTreeMap<NodeId, Service>,
+    /// The commands that read the output of the containers until they exit.
+    attached_commands: Mutex<BTreeMap<NodeId, AttachedCommand>>,
+    project: Project,
+}
+
+/// The container of a node.
+struct Service {
+    name: String,
+    attachments: Vec<Attachment>,
+    /// The address that commands and client programs get.
+    address: IpAddr,
+    restart_policy: Option<String>,
+    /// The signal that `docker stop` sends to it, and how long that waits for its exit.
+    stop: (Signal, Duration),
+}
+
+impl ComposeHosts {
+    /// Takes over the containers of a project. `seed` is the random seed for link faults.
+    ///
+    /// # Errors
+    /// If one has exited, or the engine refuses.
+    pub fn new(
+        engine: Engine,
+        access: Arc<Access>,
+        project: Project,
+        seed: u64,
+    ) -> Result<ComposeHosts, String> {
+        let mirror = access.helper_in_other_network().map(Mirror::new);
+        let (mut services, mut closed) = (BTreeMap::new(), Vec::new());
+
+        for (node, service, name) in project.nodes() {
+            let info = ContainerInfo::of(&engine, &name)?;
+            let (attachments, sockets) = (info.attachments(), access.sockets(&info)?);
+            let (sockets, first) =
+                sockets.zip(attachments.first()).ok_or_else(|| format!("{service} has just exited"))?;
+
+            let ports: BTreeSet<u16> =
+                sockets.listening.iter().filter(|at| !at.ip().is_loopback()).map(SocketAddr::port).collect();
+            let (address, reasons) = mirror
+                .as_ref()
+                .map_or((first.address, Vec::new()), |mirror| mirror.show(node, first.address, &ports));
+            closed.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
+
+            // A killed container must stay down until it is started here.
+            let (restart_policy, stop) = (info.restart_policy(), info.graceful_stop());
+            restart_policy.as_ref().map(|_| engine.run(&["update", "--restart", "no", &name])).transpose()?;
+            services.insert(node, Service { name, attachments, address, restart_policy, stop });
+        }
+
+        closed.dedup();
+        if !closed.is_empty() {
+            tracing::warn!(
+                "commands and client programs must use published ports to reach {}",
+                closed.join(", and ")
+            );
+        }
+        let attachments =
+            services.iter().map(|(node, service)| (*node, service.attachments.clone())).collect();
+        access.ask::<()>(SiteRequest::Attach(attachments, seed))?;
+        Ok(ComposeHosts { engine, access, mirror, services, attached_commands: Mutex::default(), project })
+    }
+
+    fn service(&self, node: NodeId) -> &Service {
+        self.services.get(&node).expect("only members have a host")
+    }
+
+    fn run(&self, node: NodeId, mut command: Command) -> io::Result<Container> {
+        let name = &self.service(node).name;
+        // If the container is running already, this has no effect.
+        self.engine.run(&["start", name]).map_err(io::Error::other)?;
+
+        linux::process::kill_on_parent_exit(&mut command);
+        let register = |info: ContainerInfo| self.access.register(node, &info).map_err(io::Error::other);
+        Container::run_and_find(&self.engine, name, command, register).map(Container::with_engine_status)
+    }
+
+    fn attached_commands(&self) -> MutexGuard<'_, BTreeMap<NodeId, AttachedCommand>> {
+        self.attached_commands.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Hosts for ComposeHosts {
+    fn node_control(self: Arc<Self>) -> Arc<dyn NodeControl> {
+        self
+    }
+
+    fn placement(&self, node: NodeId) -> Placement {
+        let peers = self.services.iter().filter(|(peer, _)| **peer != node);
+        let peers = peers.map(|(peer, service)| (*peer, SocketAddr::new(service.address, PORTS.peers)));
+        Placement { peers: peers.collect(), listen: self.service(node).address, ports: PORTS, parent: 0 }
+    }
+
+    fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
+        let clients =
+            SocketAddr::new(self.service(node).address, self.project.client_port(node).unwrap_or_default());
+        self.project.is_ready(node).then_some(Addresses { peers: clients, clients, control: clients })
+    }
+
+    fn address_for_commands(&self, node: NodeId) -> Option<IpAddr> {
+        Some(self.service(node).address)
+    }
+
+    fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
+        self.project.observe(config.node);
+        Ok(())
+    }
+
+    fn report_lost_hosts(&self, lost: UnboundedSender<NodeId>) {
+        let (Access::Helper(_), Some(node)) = (&*self.access, self.services.keys().next().copied()) else {
+            return;
+        };
+        let access = Arc::downgrade(&self.access);
+        std::thread::spawn(move || {
+            // The receiver stops its work when the sender is dropped, so this goes on until the end of the run.
+            while let Some(is_lost) = access.upgrade().map(|access| access.loss().is_some()) {
+                let _over = is_lost.then(|| lost.send(node));
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        });
+    }
+
+    fn is_connected(&self, _: NodeId) -> bool {
+        self.access.loss().is_none()
+    }
+
+    fn reconnect(&self, _: NodeId) -> Result<(), HarnessError> {
+        Err(HarnessError::new("go on injecting faults", self.access.loss().unwrap_or_default()))
+    }
+
+    fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
+        Some(self.service(node).stop)
+    }
+
+    fn restarts(&self, node: NodeId, has_failed: bool) -> bool {
+        self.service(node)
+            .restart_policy
+            .as_ref()
+            .is_some_and(|policy| has_failed || !policy.starts_with("on-failure"))
+    }
+
+    fn command_on_host(&self, config: &NodeConfig, _: NodeCommand) -> io::Result<NodeCommand> {
+        // All output of a project belongs to the run. The engine's machine may have another time than this one.
+        let is_new = !self.attached_commands().contains_key(&config.node);
+        let now = if is_new { 0 } else { self.wall_clock(config.node).map_err(io::Error::other)? };
+        Ok(output_command(
+            &self.engine,
+            &self.service(config.node).name,
+            Duration::from_nanos(now.cast_unsigned()),
+        ))
+    }
+
+    fn spawn(&self, node: NodeId, command: Command) -> io::Result<Box<dyn ChildProcess>> {
+        self.project.record_start(node);
+        let block_replies = |is_blocked| {
+            self.access.ask::<()>(SiteRequest::BlockReplies(node, is_blocked)).map_err(io::Error::other)
+        };
+
+        let started = block_replies(true).and_then(|()| self.run(node, command));
+        let started = started.or_else(|why| block_replies(false).and(Err(why)))?;
+        self.attached_commands().insert(node, started.attached_command()?);
+        Ok(Box::new(started))
+    }
+
+    /// The addresses of containers do not change.
+    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
+
+    fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
+        let has_address = |service: &Service| {
+            service.address == at.ip() || service.attachments.iter().any(|it| it.address == at.ip())
+        };
+        let address = match (&self.mirror, self.services.iter().find(|(_, service)| has_address(service))) {
+            (Some(mirror), Some((node, service))) => {
+                mirror.entrance(*node, SocketAddr::new(service.attachments[0].address, at.port()))?
+            }
+            _ => at,
+        };
+        Ok(Endpoint { address, proxy: None })
+    }
+
+    fn network(&self) -> &dyn Network {
+        &*self.access
+    }
+
+    fn in_namespaces(&self, request: &NamespaceRequest) -> Option<Result<serde_json::Value, String>> {
+        Some(self.access.ask(SiteRequest::InNamespaces(request.clone())))
+    }
+
+    fn has_name_server(&self) -> bool {
+        true
+    }
+
+    fn observe_clocks(&self, node: NodeId) -> Option<ClockTimes> {
+        let (wall_ns, monotonic_ns) = self.access.ask::<Option<_>>(SiteRequest::Clocks(node)).ok()??;
+        Some(ClockTimes { wall_ns, monotonic_ns })
+    }
+
+    fn unaffected_connections(&self) -> Vec<String> {
+        let names = self.services.iter().map(|(node, service)| (*node, &*service.name)).collect();
+        let connections =
+            |info| Ok(self.access.sockets(&info)?.map(|sockets| sockets.connected).unwrap_or_default());
+        published_ports::warnings(&self.engine, &names, self.access.ask(SiteRequest::Addresses), connections)
+    }
+
+    fn has_own_cgroups(&self) -> bool {
+        true
+    }
+
+    fn are_external(&self) -> bool {
+        true
+    }
+
+    /// Ends only the command that reads the container's output.
+    fn detach(&self, node: NodeId) {
+        self.attached_commands().remove(&node).iter().for_each(AttachedCommand::detach);
+    }
+
+    fn clean_up(&self) -> Result<(), String> {
+        let closed = self.access.close();
+        self.project.keep_other_logs();
+        self.project.remove().and(closed)
+    }
+}
+
+impl Transport for ComposeHosts {
+    fn request(&self, node: NodeId, request: Request, _: Option<&Path>) -> Result<Answer, String> {
+        self.access.ask(SiteRequest::Control(node, request))
+    }
+
+    fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
+        // As `docker stop` does.
+        let only_first = signal == Signal::SIGTERM;
+        let signal = if only_first { self.service(node).stop.0 } else { signal };
+        self.access
+            .ask(SiteRequest::Signal { node, pid: pid.as_raw(), signal: signal as i32, only_first })
+            .map_err(io::Error::other)
+    }
+
+    fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {
+        self.access.ask(SiteRequest::HasStopped(node, pid.as_raw())).ok().flatten()
+    }
+}

@@ -1,0 +1,78 @@
+//! The frames between the controller and its helper. Each has a kind, a number, a length and so many bytes.
+
+use std::io::{self, Read, Write};
+use std::sync::{Arc, Mutex, PoisonError};
+
+/// The length of the longest frame. Anything longer is the output of another program.
+const LONGEST: u32 = 64 << 20;
+
+/// The kind of a frame. Its number is that of a request, or of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Frame {
+    /// A request or its answer, as JSON.
+    Message,
+    /// Opens a connection to the address in the frame.
+    Open,
+    Data,
+    /// The sender has no more data for this connection.
+    End,
+    /// The connection has failed.
+    Reset,
+}
+
+const FRAMES: [Frame; 5] = [Frame::Message, Frame::Open, Frame::Data, Frame::End, Frame::Reset];
+
+/// The sending side, for any number of threads.
+#[derive(Clone)]
+pub struct Sender(Arc<Mutex<Option<Box<dyn Write + Send>>>>);
+
+impl Sender {
+    pub fn new(to: impl Write + Send + 'static) -> Sender {
+        Sender(Arc::new(Mutex::new(Some(Box::new(to)))))
+    }
+
+    /// Sends a frame. If that fails, the other side has ended, which the receiving side notices.
+    pub fn send(&self, frame: Frame, number: u32, bytes: &[u8]) {
+        let all =
+            [&[frame as u8][..], &number.to_be_bytes(), &(bytes.len() as u32).to_be_bytes(), bytes].concat();
+        if let Some(to) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner) {
+            let _ended = to.write_all(&all).and_then(|()| to.flush());
+        }
+    }
+
+    pub fn close(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+/// Waits for the next frame, and returns its kind, its number and its bytes.
+pub fn receive(from: &mut impl Read) -> io::Result<(Frame, u32, Vec<u8>)> {
+    let mut header = [0; 9];
+    from.read_exact(&mut header)?;
+    let [number, length] =
+        [1, 5].map(|at| u32::from_be_bytes(std::array::from_fn(|place| header[at + place])));
+    let frame =
+        FRAMES.get(usize::from(header[0])).filter(|_| length <= LONGEST).ok_or(io::ErrorKind::InvalidData)?;
+
+    let mut bytes = vec![0; length as usize];
+    from.read_exact(&mut bytes)?;
+    Ok((*frame, number, bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_arrive_as_they_were_sent_and_other_output_is_refused() {
+        let (mut from, to) = io::pipe().unwrap();
+        let sender = Sender::new(to);
+        for (number, frame) in (0..).zip(FRAMES) {
+            sender.send(frame, number, &vec![7; number as usize]);
+            assert_eq!(receive(&mut from).unwrap(), (frame, number, vec![7; number as usize]));
+        }
+
+        sender.close();
+        assert!(receive(&mut from).is_err() && receive(&mut &b"exec format error"[..]).is_err());
+    }
+}

@@ -1,0 +1,168 @@
+//! Carries TCP connections through the channel. Both sides work alike: what a socket receives becomes frames, and frames are written to
+//! their socket.
+
+use super::channel::{Frame, Sender};
+use nix::sys::socket::{setsockopt, sockopt};
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread;
+
+/// The open connections of one side.
+pub struct Streams {
+    sender: Sender,
+    /// What is to be written to each socket: data, or nothing for the end. A connection that is removed here is reset. The queues
+    /// have no limit, because one stalled connection must not hold up the others.
+    open: Mutex<BTreeMap<u32, mpsc::Sender<Vec<u8>>>>,
+    numbers: AtomicU32,
+}
+
+impl Streams {
+    pub fn new(sender: Sender) -> Arc<Streams> {
+        Arc::new(Streams { sender, open: Mutex::default(), numbers: AtomicU32::new(0) })
+    }
+
+    /// Joins a socket of this side with a new connection from the other side to this address.
+    pub fn forward(self: &Arc<Self>, socket: TcpStream, to: SocketAddr) {
+        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        let queue = self.add(number);
+        self.sender.send(Frame::Open, number, to.to_string().as_bytes());
+        self.carry(number, queue, move || Ok(socket));
+    }
+
+    /// Handles a frame about a connection.
+    pub fn receive(self: &Arc<Self>, frame: Frame, number: u32, bytes: Vec<u8>) {
+        match frame {
+            Frame::Open => self.carry(number, self.add(number), move || {
+                TcpStream::connect(
+                    String::from_utf8_lossy(&bytes).parse::<SocketAddr>().map_err(io::Error::other)?,
+                )
+            }),
+            Frame::Data | Frame::End => drop(self.open().get(&number).map(|queue| queue.send(bytes))),
+            Frame::Reset | Frame::Message => drop(self.open().remove(&number)),
+        }
+    }
+
+    pub fn reset_all(&self) {
+        self.open().clear();
+    }
+
+    fn add(&self, number: u32) -> mpsc::Receiver<Vec<u8>> {
+        let (sender, queue) = mpsc::channel();
+        self.open().insert(number, sender);
+        queue
+    }
+
+    /// Carries both directions of a connection on threads of their own.
+    fn carry(
+        self: &Arc<Self>,
+        number: u32,
+        queue: mpsc::Receiver<Vec<u8>>,
+        connect: impl FnOnce() -> io::Result<TcpStream> + Send + 'static,
+    ) {
+        let streams = Arc::clone(self);
+        let both_ways = move || {
+            let socket = connect().and_then(|socket| socket.set_nodelay(true).map(|()| socket));
+            let (Ok(socket), has_failed) = (socket, AtomicBool::new(false)) else {
+                return streams.reset(number);
+            };
+
+            thread::scope(|scope| {
+                scope.spawn(|| streams.read(number, &socket, &has_failed));
+                if write(&socket, &queue).is_err() {
+                    // Closing the socket now sends a reset, and no end of the stream goes before it.
+                    has_failed.store(true, Ordering::SeqCst);
+                    let _closed =
+                        setsockopt(&socket, sockopt::Linger, &nix::libc::linger { l_onoff: 1, l_linger: 0 });
+                    let _closed = socket.shutdown(Shutdown::Read);
+                }
+            });
+            if has_failed.into_inner() { streams.reset(number) } else { drop(streams.open().remove(&number)) }
+        };
+        if thread::Builder::new().spawn(both_ways).is_err() {
+            self.reset(number);
+        }
+    }
+
+    /// Sends what a socket receives, up to its end.
+    fn read(&self, number: u32, mut socket: &TcpStream, has_failed: &AtomicBool) {
+        let mut buffer = vec![0; 32 << 10];
+        loop {
+            match socket.read(&mut buffer) {
+                Ok(0) if has_failed.load(Ordering::SeqCst) => return,
+                Ok(0) => return self.sender.send(Frame::End, number, &[]),
+                Ok(length) => self.sender.send(Frame::Data, number, &buffer[..length]),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(_) => return self.reset(number),
+            }
+        }
+    }
+
+    fn reset(&self, number: u32) {
+        let was_open = self.open().remove(&number).is_some();
+        if was_open {
+            self.sender.send(Frame::Reset, number, &[]);
+        }
+    }
+
+    fn open(&self) -> MutexGuard<'_, BTreeMap<u32, mpsc::Sender<Vec<u8>>>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Writes what the other side sends, up to its end. Fails if the connection is reset before that.
+fn write(mut socket: &TcpStream, queue: &mpsc::Receiver<Vec<u8>>) -> io::Result<()> {
+    loop {
+        match &queue.recv().map_err(io::Error::other)?[..] {
+            [] => return socket.shutdown(Shutdown::Write),
+            data => socket.write_all(data)?,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::channel;
+    use super::*;
+    use std::net::TcpListener;
+
+    /// Returns a socket that leads to this address through two sides.
+    fn connect(to: SocketAddr) -> TcpStream {
+        let [(from_near, to_far), (from_far, to_near)] = [(); 2].map(|()| io::pipe().unwrap());
+        let [near, far] = [to_far, to_near].map(|to| Streams::new(Sender::new(to)));
+        for (side, mut from) in [(Arc::clone(&near), from_far), (far, from_near)] {
+            thread::spawn(move || {
+                while let Ok((frame, number, bytes)) = channel::receive(&mut from) {
+                    side.receive(frame, number, bytes);
+                }
+            });
+        }
+
+        let entrance = TcpListener::bind("127.0.0.1:0").unwrap();
+        let socket = TcpStream::connect(entrance.local_addr().unwrap()).unwrap();
+        near.forward(entrance.accept().unwrap().0, to);
+        socket
+    }
+
+    #[test]
+    fn data_the_end_of_one_direction_and_a_reset_arrive_as_such() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut client = connect(server.local_addr().unwrap());
+        let request = "request ".repeat(50_000);
+        client.write_all(request.as_bytes()).and_then(|()| client.shutdown(Shutdown::Write)).unwrap();
+
+        let mut accepted = server.accept().unwrap().0;
+        assert!(io::read_to_string(&accepted).unwrap() == request);
+        accepted.write_all(b"reply").unwrap();
+        drop(accepted);
+        assert_eq!(io::read_to_string(&client).unwrap(), "reply");
+
+        let client = connect(server.local_addr().unwrap());
+        let accepted = server.accept().unwrap().0;
+        setsockopt(&accepted, sockopt::Linger, &nix::libc::linger { l_onoff: 1, l_linger: 0 }).unwrap();
+        drop(accepted);
+        assert_eq!(io::read_to_string(&client).unwrap_err().kind(), io::ErrorKind::ConnectionReset);
+    }
+}

@@ -1,0 +1,214 @@
+//! Acts on the processes and network namespaces of containers, on the machine where they run. Requests and answers are data, so that this
+//! works in the controller as well as in a helper container.
+
+use super::container_control::ContainerControl;
+use super::container_info::Attachment;
+use super::container_network::ContainerNetwork;
+use super::container_process::{ContainerProcess, NotVerified};
+use super::tcp_sockets;
+use crate::control::namespaces::{NamespaceFaults, NamespaceRequest};
+use crate::control::transport::Transport;
+use crate::link::LinkCondition;
+use crate::network::{Network, local_addresses};
+use history::{Link, LinkFault, NodeId};
+use linux::clock::ClockObserver;
+use linux::net::Namespace;
+use linux::process::Process;
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+/// How long a new process may take to enter its container.
+const ENTRY_TIME: Duration = Duration::from_millis(300);
+
+/// The first process of a container, as its engine reports it. Nothing is done to it before the kernel has confirmed that.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Reported {
+    pub container: String,
+    pub pid: u32,
+}
+
+/// What is to be done.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum SiteRequest {
+    /// Returns the [`network_identity`] of the site.
+    Identity,
+    /// Returns the addresses of the machine.
+    Addresses,
+    /// Returns the [`Sockets`] of a container; null if it has ended.
+    Sockets(Reported),
+
+    /// Names the addresses of all nodes, and the seed for link faults. It must precede all requests below.
+    Attach(Vec<(NodeId, Vec<Attachment>)>, u64),
+    /// Makes the peers from which a node is cut off drop its replies until it is registered, or ends that.
+    BlockReplies(NodeId, bool),
+    /// Makes a container the one of a node, and gives it the faults of its links. Returns its [`Process`]; null if it has ended.
+    Register(NodeId, Reported),
+    /// Returns whether a process has not ended.
+    IsAlive(Process),
+
+    /// Returns each link that was ever changed, whether it is cut, and its other faults.
+    Links,
+    /// Gives these links a cut, or none, and these other faults.
+    SetLinks(Vec<Link>, bool, LinkFault),
+    /// Returns the counts of these links.
+    Counts(Vec<Link>),
+    InNamespaces(NamespaceRequest),
+
+    /// Executes a request about the clocks or the resources of a node.
+    Control(NodeId, agent::protocol::Request),
+    /// Sends a signal to all processes of a node, or only to the first.
+    Signal {
+        node: NodeId,
+        pid: i32,
+        signal: i32,
+        only_first: bool,
+    },
+    /// Returns whether all threads of a node are stopped; null if it has ended.
+    HasStopped(NodeId, i32),
+    /// Returns the wall clock and the monotonic clock of a node's processes; null if none has read them since they were changed.
+    Clocks(NodeId),
+}
+
+/// The TCP sockets of a container.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Sockets {
+    pub listening: Vec<SocketAddr>,
+    /// The remote ends of its connections.
+    pub connected: Vec<SocketAddr>,
+}
+
+/// The containers of one run on this machine. All faults but pauses end when this is dropped.
+#[derive(Default)]
+pub struct Site {
+    namespaces: NamespaceFaults,
+    network: OnceLock<ContainerNetwork>,
+    control: ContainerControl,
+    nodes: Mutex<BTreeMap<NodeId, (Arc<ContainerProcess>, ClockObserver)>>,
+}
+
+/// Returns a text that two processes have in common only if they are in the same network namespace of the same machine.
+pub fn network_identity() -> Option<String> {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    Some(format!("{} {}", boot.trim(), fs::read_link("/proc/self/ns/net").ok()?.display()))
+}
+
+impl Site {
+    /// Executes a request.
+    ///
+    /// # Errors
+    /// If the kernel refuses, or a process is not that of its container.
+    pub fn execute(&self, request: SiteRequest) -> Result<Value, Box<dyn Error>> {
+        let network = || self.network.get().ok_or("the nodes are not known yet; please report this bug");
+        Ok(match request {
+            SiteRequest::Identity => json!(network_identity()),
+            SiteRequest::Addresses => json!(local_addresses()?),
+            SiteRequest::Sockets(reported) => json!(verify(&reported)?.as_ref().and_then(sockets)),
+
+            SiteRequest::Attach(nodes, seed) => {
+                self.network.get_or_init(|| ContainerNetwork::new(nodes.into_iter().collect(), seed));
+                Value::Null
+            }
+            SiteRequest::BlockReplies(node, true) => json!(network()?.block_replies(node)?),
+            SiteRequest::BlockReplies(node, false) => json!(network()?.unblock_replies(node)?),
+            SiteRequest::Register(node, reported) => {
+                let Some(process) = verify(&reported)?.map(Arc::new) else { return Ok(Value::Null) };
+                network()?.register(node, &process)?;
+                self.control.register(node, &process);
+                self.nodes().insert(node, (Arc::clone(&process), ClockObserver::new(process.pid().as_raw())));
+                json!(process.identity())
+            }
+            SiteRequest::IsAlive(process) => json!(!process.is_gone()),
+
+            SiteRequest::Links => {
+                json!(Vec::from_iter(network()?.conditions().into_iter().map(|(link, it)| (
+                    link,
+                    it.cut,
+                    it.impairment
+                ))))
+            }
+            SiteRequest::SetLinks(links, cut, impairment) => {
+                json!(network()?.change(&links, &|condition| *condition = LinkCondition { cut, impairment })?)
+            }
+            SiteRequest::Counts(links) => json!(network()?.counts(&links)?),
+            SiteRequest::InNamespaces(request) => {
+                self.namespaces.execute(request, &|node| self.network_of(node))?
+            }
+
+            SiteRequest::Control(node, request) => json!(self.control.request(node, request, None)?),
+            SiteRequest::Signal { node, pid, signal, only_first } => {
+                let (pid, signal) = (Pid::from_raw(pid), Signal::try_from(signal)?);
+                match only_first {
+                    true => self.control.process(node, pid)?.signal_init(signal)?,
+                    false => self.control.send_signal(node, pid, signal)?,
+                }
+                Value::Null
+            }
+            SiteRequest::HasStopped(node, pid) => json!(self.control.has_stopped(node, Pid::from_raw(pid))),
+            SiteRequest::Clocks(node) => {
+                let times = self
+                    .nodes()
+                    .get_mut(&node)
+                    .filter(|(process, _)| process.is_alive())
+                    .and_then(|(_, clocks)| clocks.times());
+                json!(times.map(|times| (times.wall_ns, times.monotonic_ns)))
+            }
+        })
+    }
+
+    /// Removes all limits of resources. An engine cannot remove a frozen container.
+    pub fn release(&self) {
+        let nodes = Vec::from_iter(self.nodes().keys().copied());
+        nodes
+            .into_iter()
+            .for_each(|node| drop(self.control.request(node, agent::protocol::Request::Release, None)));
+    }
+
+    /// Opens the network namespace of a node, which [`ContainerNetwork::register`] has found to be its own.
+    fn network_of(&self, node: NodeId) -> io::Result<Option<Namespace>> {
+        let Some(process) = self.nodes().get(&node).map(|(process, _)| Arc::clone(process)) else {
+            return Ok(None);
+        };
+        let network = Namespace::of_process(process.identity().pid);
+        // It is the container's only if the process was still running when it was opened.
+        process.is_alive().then_some(network).transpose()
+    }
+
+    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, (Arc<ContainerProcess>, ClockObserver)>> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the process that an engine has reported; `None` if it has ended.
+fn verify(Reported { container, pid }: &Reported) -> Result<Option<ContainerProcess>, String> {
+    let begin = Instant::now();
+    loop {
+        match ContainerProcess::verify(container, *pid) {
+            Ok(process) => return Ok(Some(process)),
+            Err(NotVerified::Missing) => return Ok(None),
+            // A process that has ended is in no container any more.
+            Err(_) if Process::of(*pid).is_none_or(Process::is_gone) => return Ok(None),
+            Err(_) if begin.elapsed() < ENTRY_TIME => sleep(Duration::from_millis(10)),
+            Err(why) => {
+                return Err(format!(
+                    "the engine reports process {pid} for it, but {why}. No process was touched"
+                ));
+            }
+        }
+    }
+}
+
+fn sockets(process: &ContainerProcess) -> Option<Sockets> {
+    Some(Sockets {
+        listening: tcp_sockets::listening(process).ok()?,
+        connected: tcp_sockets::connections(process).ok()?,
+    })
+}
