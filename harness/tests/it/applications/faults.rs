@@ -161,12 +161,12 @@ fn soak_clients_are_balanced_at_random_or_follow_the_leader() {
 }
 
 #[test]
-fn an_orderly_stop_may_end_with_1_but_not_with_the_code_of_a_panic() {
-    for (code, expected) in [(1, 0), (2, 1)] {
+fn an_orderly_stop_may_end_with_1_or_by_its_signal_but_not_with_the_code_of_a_panic() {
+    for (code, expected) in [(1, 0), (130, 0), (2, 1)] {
         let project = Project::votes(&format!(
             r#"name = "stops"
             nodes = 1
-            process = [{{ name = "idle", start = ["sh", "-c", "trap 'exit {code}' TERM; sleep 600 & wait"] }}]"#
+            process = [{{ name = "idle", stop = "INT", start = ["sh", "-c", "trap 'exit {code}' TERM; sleep 600 & wait"] }}]"#
         ));
         let stop = format!("{} fault kill:terminate", env!("CARGO_BIN_EXE_tribunal"));
         project.expect(expected, &format!("up app.toml --on local -- {stop}"));

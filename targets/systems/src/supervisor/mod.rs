@@ -464,17 +464,22 @@ impl NodeSpec {
             eprintln!("{name} exited: {status}");
             return code(status);
         }
-        for (process, (_, child)) in self.processes.iter().zip(&mut running.0) {
-            let signal = process.stop.as_ref().and_then(|name| format!("SIG{name}").parse::<Signal>().ok());
+
+        let parse = |name: &String| format!("SIG{name}").parse::<Signal>().ok();
+        let signals =
+            Vec::from_iter(self.processes.iter().map(|process| process.stop.as_ref().and_then(parse)));
+        for (&signal, (_, child)) in signals.iter().zip(&mut running.0) {
             // Every process received SIGTERM already. It is not reaped here, so its id is still its own.
             if let (Some(signal), Ok(None)) = (signal, child.try_wait()) {
                 let _gone = signal::kill(Pid::from_raw(child.id().cast_signed()), signal);
             }
         }
+
         let mut worst = 0;
-        for (name, child) in &mut running.0 {
+        for (signal, (name, child)) in signals.iter().zip(&mut running.0) {
             let Ok(status) = child.wait() else { continue };
-            if !status.success() && status.signal() != Some(SIGTERM) && status.code() != Some(128 + SIGTERM) {
+            let is_by = |signal: i32| i32::from(code(status)) == 128 + signal;
+            if !status.success() && !is_by(SIGTERM) && !signal.is_some_and(|signal| is_by(signal as i32)) {
                 eprintln!("{name} exited after SIGTERM: {status}");
                 // Programs such as NATS 2.9 end an orderly stop with 1. A panic has another code.
                 if status.code() != Some(1) {
