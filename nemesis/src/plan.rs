@@ -32,6 +32,12 @@ pub enum Action {
 }
 
 impl Plan {
+    /// Appends a step, a nanosecond after the last one at the earliest: two steps at one instant would have no defined order.
+    pub(crate) fn push_after_others(&mut self, step: Step) {
+        let earliest = self.0.last().map_or(Time::ZERO, |last| Time(last.at.0 + 1));
+        self.0.push(Step { at: step.at.max(earliest), ..step });
+    }
+
     /// Aims each fault that selects the leaders at one random node instead, for a system whose nodes report none. The times stay the
     /// same, so that systems with and without a leader can be compared.
     #[must_use]

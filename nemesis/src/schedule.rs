@@ -17,6 +17,8 @@ pub struct Schedule {
     pub timing: Timing,
     /// How the faults follow each other.
     pub order: Order,
+    /// The number of nodes, which a tour and a swarm depend on; 0 if it is not known.
+    pub nodes: u16,
 }
 
 /// The times of faults, as far as the user has set them. They count from the beginning of the main phase.
@@ -42,6 +44,8 @@ pub struct Order {
     pub paced: bool,
     pub rounds: bool,
     pub sparse: bool,
+    pub duels: bool,
+    pub tour: bool,
 }
 
 /// A word in a list of faults that sets a field of [`Order`].
@@ -55,7 +59,7 @@ pub struct OrderWord {
 
 impl Order {
     /// The word for each field.
-    pub const WORDS: [OrderWord; 5] = [
+    pub const WORDS: [OrderWord; 7] = [
         OrderWord {
             name: "together",
             help: "some faults begin at the same instant and hit the leader",
@@ -81,6 +85,16 @@ impl Order {
             help: "faults come one at a time, and about two thirds of the time are free of them",
             field: |order| &mut order.sparse,
         },
+        OrderWord {
+            name: "duels",
+            help: "faults hit a leader and its successor, and the older of the two returns first",
+            field: |order| &mut order.duels,
+        },
+        OrderWord {
+            name: "tour",
+            help: "at the end, partitions make each node the leader in turn",
+            field: |order| &mut order.tour,
+        },
     ];
 
     /// Returns the words that request this order.
@@ -97,6 +111,9 @@ impl Order {
         }
         if self.sparse && (self.rounds || self.together) {
             return Err("with sparse, faults come one at a time; remove it, or rounds and together");
+        }
+        if self.duels && (self.together || self.streaks || self.rounds || self.sparse) {
+            return Err("duels have their own order; remove together, streaks, rounds and sparse");
         }
         Ok(())
     }

@@ -24,6 +24,8 @@ const SNAPSHOTS: [u64; 3] = [150, 40, 10];
 const SNAPSHOTS_IN_STORMS: [u64; 4] = [40, 10, 3, 1];
 /// The workloads that show most: a single lost or reordered write, a stale read, or a transaction with two outcomes.
 const SENSITIVE_WORKLOADS: [&str; 4] = ["register", "append", "list", "commit"];
+/// Further turns for the workloads whose anomalies depend on timing. A mistake in a data type shows in almost any run of its workload.
+const FURTHER_TURNS: [&str; 3] = ["lock", "election", "lock"];
 /// The settings of protocols; an empty value leaves the default.
 const SIMULATED_SETTINGS: [(&str, &[&str]); 3] = [
     ("election_timeout", &["", "30ms", "40ms", "80ms"]),
@@ -101,8 +103,10 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
 /// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a few consecutive seeds use all of them. If there are many, every
 /// third seed has one of those that show most.
 fn workload_in_turn<'w>(all: &[&'w str], seed: u64) -> (Option<&'w str>, u64) {
-    let (sensitive, others): (Vec<&str>, Vec<&str>) =
+    let (sensitive, mut others): (Vec<&str>, Vec<&str>) =
         all.iter().partition(|name| SENSITIVE_WORKLOADS.contains(name));
+    others.extend(FURTHER_TURNS.iter().filter(|name| all.contains(name)));
+
     let (among, turn) = match sensitive.len() * 3 < all.len() && !sensitive.is_empty() {
         true if seed.is_multiple_of(3) => (&sensitive[..], seed / 3),
         true => (&others[..], seed - seed / 3 - 1),

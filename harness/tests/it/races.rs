@@ -168,6 +168,33 @@ fn in_rounds_a_deposed_leader_still_holds_its_lease() {
 }
 
 #[test]
+fn in_duels_a_deposed_leader_profits_from_a_forgotten_promise() {
+    let faults = "packets:loss=100%:primaries,partition:isolate@new-leader,clock:drift=0.2:primaries,\
+                  clock:drift=0.2@new-leader,kill:restart:one:down=1ms:up=1ms,duels";
+    let exit_code = |bug: &str| {
+        let words = format!(
+            "test multipaxos --on sim --black-box --nodes 3 --workload append --set election_timeout=40ms --timeout 40ms \
+             --late-answers 3s --nemesis-interval 120ms --time-limit 6s --seed 3 --nemesis {faults} {bug}"
+        );
+        run(&Vec::from_iter(words.split_whitespace()), TempDir::new().unwrap().path()).code
+    };
+    assert_eq!(["--bug promise-forgotten", ""].map(exit_code), [Some(1), Some(0)]);
+}
+
+#[test]
+fn in_a_tour_each_node_leads_in_turn() {
+    let store = TempDir::new().unwrap();
+    let words =
+        "test raft --on sim --seed 1 --nodes 5 --rate 5 --time-limit 40s --nemesis partition:isolate:n1,tour";
+    assert_eq!(run(&Vec::from_iter(words.split(' ')), store.path()).code, Some(0));
+
+    let changes = json_file(&store.path().join("latest/observations.json"))["leaders"].take();
+    let changes: Vec<(u64, Vec<u16>)> = serde_json::from_value(changes).unwrap();
+    let late = changes.into_iter().filter(|(time, _)| *time > Time::from_secs(30).0);
+    assert_eq!(BTreeSet::from_iter(late.flat_map(|(_, leaders)| leaders)), (1..=5).collect());
+}
+
+#[test]
 fn paced_faults_wait_for_a_system_that_is_slow_to_elect() {
     let successes = |list| {
         let history = simulated(list, |spec| {
@@ -289,6 +316,8 @@ fn mistakes_are_refused_with_a_remedy() {
         ("--on sim --nemesis kill@new-leader@end", "remove one of the two"),
         ("--on sim --nemesis paced", "as in all,paced"),
         ("--on sim --nemesis kill,rounds,streaks", "no effect with rounds"),
+        ("--on sim --nemesis kill,duels,rounds", "their own order"),
+        ("--on sim --nemesis kill,tour", "it needs partition"),
         ("--on sim --Late_Answers 1h", "at most 10m"),
         ("--on sim --set Election-Timeout=1ms", "6ms to 10s"),
     ] {

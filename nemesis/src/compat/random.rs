@@ -76,14 +76,15 @@ fn schedule(specs: &NemesisSpec, style: &PlanStyle) -> Schedule {
         last: style.last.iter().map(Request::from).collect(),
         interval,
         timing: Timing { between, lasting, start, stop },
-        order: Order { together, streaks, paced, rounds, sparse },
+        order: Order { together, streaks, paced, rounds, sparse, ..Order::default() },
+        nodes: 0,
     }
 }
 
 /// Returns a schedule as the two types that have its parts.
 pub(crate) fn split(schedule: &Schedule) -> (NemesisSpec, PlanStyle) {
     let Timing { between, lasting, start, stop } = schedule.timing;
-    let Order { together, streaks, paced, rounds, sparse } = schedule.order;
+    let Order { together, streaks, paced, rounds, sparse, .. } = schedule.order;
     let [fault_specs, last] =
         [&schedule.faults, &schedule.last].map(|all| all.iter().map(FaultSpec::nearest).collect());
     (

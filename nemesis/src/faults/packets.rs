@@ -30,7 +30,7 @@ pub const PACKETS: FaultType = FaultType {
 
 const DELAY: Parameter = exact("delay", Unit::Milliseconds, "the extra delay of every message");
 const JITTER: Parameter = exact("jitter", Unit::Milliseconds, "the largest random delay on top of that");
-const LOSS: Parameter = share("loss", "the share of messages that are lost");
+pub const LOSS: Parameter = share("loss", "the share of messages that are lost");
 const DUPLICATE: Parameter = share("duplicate", "the share of messages that arrive twice");
 const REORDER: Parameter = share("reorder", "the share of messages that later ones overtake");
 const CORRUPT: Parameter = share("corrupt", "the share of messages with a flipped bit");

@@ -97,6 +97,7 @@ impl NemesisFile {
     /// Returns the schedule. `all` is what that word stands for, and `interval` applies unless the file has its own.
     pub fn schedule(&self, all: &[Request], interval: Duration) -> Schedule {
         Schedule {
+            nodes: 0,
             faults: self.list.faults.or_all(all).to_vec(),
             last: self.list.last.or_all(all).to_vec(),
             interval: self.interval.unwrap_or(interval),

@@ -1,6 +1,8 @@
 //! Draws a plan at random from a schedule.
 
+use super::duels::draw_duels;
 use super::rounds::draw_rounds;
+use super::tour::add_tour;
 use crate::description::{Effect, FaultType};
 use crate::intent::Intent;
 use crate::plan::{Action, Plan, Step};
@@ -44,15 +46,21 @@ impl Schedule {
         let mut last_rng = rng.split("last faults");
         // The cluster recovers during the first half of this time, and has the last faults during the second.
         let reserved = if self.last.is_empty() { Duration::ZERO } else { time_limit / 6 };
+        let tour = if self.order.tour { time_limit / 4 } else { Duration::ZERO };
         let end = Time::ZERO + (time_limit - reserved);
 
         // The last repairs may be dropped because they are due after the end.
-        let mut plan = self.draw_repeated(time_limit - reserved, rng, MAX_STEPS + 2 * self.faults.len());
+        let repeated = time_limit - reserved - tour;
+        let mut plan = self.draw_repeated(repeated, rng, MAX_STEPS + 2 * self.faults.len());
 
-        if !self.last.is_empty() {
+        if repeated < time_limit {
             let mut kinds: Vec<&Kind> = self.faults.iter().map(|request| &request.intent.kind).collect();
             kinds.dedup();
-            plan.0.extend(kinds.into_iter().map(|kind| Step::repair(end, kind)));
+            plan.0.retain(|step| step.at <= Time::ZERO + repeated);
+            plan.0.extend(kinds.into_iter().map(|kind| Step::repair(Time::ZERO + repeated, kind)));
+            if self.order.tour {
+                add_tour(&mut plan, self.nodes, Time::ZERO + repeated, tour);
+            }
 
             let last = self.last.iter().map(|request| request.draw(true, reserved / 2, &mut last_rng));
             plan.0.extend(last.map(|intent| Step::inject(end + reserved / 2, intent)));
@@ -71,6 +79,9 @@ impl Schedule {
         let interval = self.interval.clamp(SHORTEST_INTERVAL, fitting.max(SHORTEST_INTERVAL));
         if self.order.rounds {
             return draw_rounds(self, interval, Time::ZERO + stop, rng, most);
+        }
+        if self.order.duels {
+            return draw_duels(self, interval, Time::ZERO + stop, rng, most);
         }
 
         let quiet_end = if self.timing.stop.is_some() { Duration::ZERO } else { interval / 2 };

@@ -7,9 +7,11 @@ use crate::Selector;
 use crate::description::{Effect, FaultType};
 use crate::faults::clock::{CLOCK, RATE};
 use crate::faults::members::MEMBERS;
+use crate::faults::packets::{LOSS, ONLY, PACKETS};
 use crate::faults::partition::{EVERY, PARTITION};
 use crate::faults::processes::{CRASH, KILL, PAUSE};
 use crate::intent::Intent;
+use crate::parameters::Setting;
 use crate::request::Request;
 use crate::schedule::{Order, Schedule, normalized};
 use history::internal::Trigger;
@@ -18,6 +20,9 @@ use std::time::Duration;
 
 /// Faults that follow each other faster than this make a storm: they are there to depose leaders.
 const STORM: Duration = Duration::from_millis(250);
+
+/// The share of duels among the storms that can have them.
+const DUELS: f64 = 0.5;
 
 /// The rates of clocks that are far too slow or too fast, in parts per million.
 const WILD_RATES: [i64; 2] = [200_000, 5_000_000];
@@ -52,21 +57,40 @@ impl Schedule {
         let has_damage = swarm.faults.iter().any(damages_data);
         let is_storm = self.interval < STORM && self.has_any(&PARTITION);
 
-        let Order { together, streaks, sparse, .. } = self.order;
+        let Order { together, streaks, sparse, duels, .. } = self.order;
         let has_given_order =
-            together || streaks || sparse || self.faults.iter().any(Request::has_own_timing);
+            together || streaks || sparse || duels || self.faults.iter().any(Request::has_own_timing);
+
+        // In a larger cluster, one restart cannot give a deposed leader its majority back.
+        let mut of_leaders = rng.split("leaders");
+        let may_duel = is_storm && self.nodes == 3 && !has_given_order && self.order == Order::default();
+        let duel_swarm =
+            (may_duel && of_leaders.coin(DUELS)).then(|| self.swarm_of_duels(messages, &mut of_leaders));
+        if let Some(duel_swarm) = duel_swarm.flatten() {
+            return duel_swarm;
+        }
+
         let may_have_rounds = self.has_any(&PARTITION) && !has_given_order && !has_damage;
         let has_rounds = self.order.rounds || rng.coin(if is_storm { 0.8 } else { 0.25 }) && may_have_rounds;
 
         let mut races = Races { requested: self, faults: swarm.faults, is_real, is_storm, has_rounds, rng };
         races.depose_leaders();
         races.upset_clocks();
+        races.hinder_recovery(messages);
         let Races { faults, mut rng, .. } = races;
 
-        let mut order =
-            Order { together: swarm.order.together && !has_rounds, rounds: has_rounds, ..self.order };
-        order.streaks |= rng.coin(0.3) && !has_rounds;
+        let mut order = Order {
+            together: swarm.order.together && !has_rounds && !duels,
+            rounds: has_rounds,
+            ..self.order
+        };
+        order.streaks |= rng.coin(0.3) && !has_rounds && !duels;
         order.paced |= rng.coin(if is_real { 0.7 } else { 0.3 }) && !is_storm;
+
+        // Other runs have many leaders anyway, or too little time for each node to be elected.
+        let has_cuts = faults.iter().any(|request| request.intent.effect() == Effect::Partition);
+        let may_tour = has_cuts && !(is_real || is_storm || has_rounds || has_damage || order.paced);
+        order.tour |= may_tour && self.nodes >= 3 && of_leaders.coin(0.7);
 
         let mut last = swarm.last;
         let ending = rng.pick(&ENDINGS).cloned().filter(|(kind, _)| rng.coin(0.6) && self.has_any(kind));
@@ -78,7 +102,7 @@ impl Schedule {
     }
 
     /// Returns whether a kind is requested without limits, so that any fault of it may be added.
-    fn has_any(&self, kind: &'static FaultType) -> bool {
+    pub(super) fn has_any(&self, kind: &'static FaultType) -> bool {
         self.faults.contains(&Request::any(kind))
     }
 }
@@ -110,6 +134,24 @@ impl Races<'_> {
                 if self.is_real { 500 } else { self.requested.interval.as_millis().clamp(10, 150) as i64 };
             self.faults
                 .push(Intent::new(&PARTITION).variant("flap").with(&EVERY, shortest << rng.below(2)).into());
+        }
+    }
+
+    /// Adds restarts to rounds, or the loss of all messages of a kind. Leaders may then be elected, but cannot repair the other logs.
+    fn hinder_recovery(&mut self, messages: &[MessageKind]) {
+        let (requested, mut rng) = (self.requested, self.rng.split("recovery"));
+        if !self.has_rounds || !self.is_storm {
+            return;
+        }
+
+        if requested.has_any(&KILL) && rng.coin(0.35) {
+            replace(&mut self.faults, [Intent::new(&KILL).variant("restart")]);
+        }
+
+        if requested.has_any(&PACKETS) && rng.coin(0.35) {
+            let loss = Intent::new(&PACKETS).of(Selector::All).with(&LOSS, 1000);
+            let of_kind = |kind: &MessageKind| loss.clone().with(&ONLY, Setting::Message(*kind)).into();
+            self.faults.extend(messages.iter().filter(|_| rng.coin(0.5)).map(of_kind));
         }
     }
 

@@ -26,15 +26,15 @@ pub(super) fn draw_rounds(
 ) -> Plan {
     let pause = interval * rng.pick(&PAUSES).copied().unwrap_or_default() / 1000;
     let requests = &schedule.faults;
-    let mut rounds = Rounds { requests, unused: requests.iter().collect(), rng, steps: Vec::new() };
+    let mut rounds = Rounds { requests, unused: requests.iter().collect(), rng, plan: Plan(Vec::new()) };
 
     let mut start = Time::ZERO + schedule.timing.start + interval;
-    while start + interval * 2 < end && rounds.steps.len() <= most && !requests.is_empty() {
+    while start + interval * 2 < end && rounds.plan.0.len() <= most && !requests.is_empty() {
         let length = rounds.rng.span(interval / 2, interval * 3 / 2);
         let pause = rounds.rng.span(Duration::ZERO, pause * 2);
         start = rounds.add(start, length, pause);
     }
-    Plan(rounds.steps)
+    rounds.plan
 }
 
 struct Rounds<'s> {
@@ -42,7 +42,7 @@ struct Rounds<'s> {
     /// The faults that were in no round yet.
     unused: Vec<&'s Request>,
     rng: Rng,
-    steps: Vec<Step>,
+    plan: Plan,
 }
 
 impl<'s> Rounds<'s> {
@@ -96,13 +96,10 @@ impl<'s> Rounds<'s> {
             }
         }
 
-        // Faults of the leader come before those that may depose it. Two steps at one instant would have no defined order.
+        // Faults of the leader come before those that may depose it.
         let of_clocks = chosen.iter().map(|it| &it.intent).find(|it| it.effect() == Effect::Clocks);
         steps.sort_by_key(|step| (step.at, of_clocks.is_none_or(|clocks| clocks.kind != step.action.kind())));
-        for step in steps {
-            let earliest = self.steps.last().map_or(Time::ZERO, |last| Time(last.at.0 + 1));
-            self.steps.push(Step { at: step.at.max(earliest), ..step });
-        }
+        steps.into_iter().for_each(|step| self.plan.push_after_others(step));
         end + pause
     }
 

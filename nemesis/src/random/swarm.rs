@@ -13,8 +13,8 @@ use history::internal::Trigger;
 use history::{MessageKind, Rng};
 use std::time::Duration;
 
-/// Cluster sizes to draw from: mostly odd, as in practice.
-const SIZES: [u16; 8] = [3, 3, 3, 5, 5, 4, 6, 7];
+/// Cluster sizes to draw from: mostly odd, as in practice. In the smallest, one node's mistake decides a majority.
+const SIZES: [u16; 16] = [3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 4, 6, 7, 7];
 
 /// Draws the number of nodes for a run with `--swarm`, which gives each seed another cluster and other faults: 3 to 7,
 /// most often 3.

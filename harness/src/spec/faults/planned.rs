@@ -163,6 +163,9 @@ impl FaultPlanner<'_> {
             }
         };
         check_leader(system, schedule.requests())?;
+        self.check_tour(&schedule)?;
+        // Swarms draw duels and tours for a known number of nodes, and both need leaders.
+        let schedule = Schedule { nodes: if system.reports_leader() { nodes } else { 0 }, ..schedule };
 
         // A scenario may list the faults that a bug needs together, and a swarm would seldom keep all of them.
         let takes_all = self.has_faults_of_scenario() && rng.split("whole scenario").coin(0.6);
@@ -175,6 +178,15 @@ impl FaultPlanner<'_> {
         // A swarm may add a fault that needs a leader.
         schedule.retain(|fault| !fault.needs_leader() || system.reports_leader());
         Ok(schedule)
+    }
+
+    fn check_tour(self, schedule: &Schedule) -> Result<(), HarnessError> {
+        let has_partition = schedule.requests().any(|request| request.intent.kind == FaultKind::Partition);
+        if schedule.order.tour && !(has_partition && self.nodes >= 3 && self.system.reports_leader()) {
+            let why = "it needs partition among the faults, at least three nodes, and a system that reports its leader";
+            return Err(HarnessError::new("use tour", why));
+        }
+        Ok(())
     }
 
     fn has_faults_of_scenario(self) -> bool {

@@ -1,0 +1,156 @@
+//! Plans in which a deposed leader returns before its successor: `--nemesis …,duels`.
+//!
+//! When all faults end together, the newer leader reaches the other nodes as soon as the older one does, and wins. What a node has
+//! forgotten in a restart, or a leader has not made durable, shows only if the older one gets a second turn.
+
+use crate::Selector;
+use crate::description::{Effect, FaultType};
+use crate::faults::clock::{CLOCK, RATE};
+use crate::faults::packets::{LOSS, PACKETS};
+use crate::faults::partition::PARTITION;
+use crate::faults::processes::{CRASH, DOWN, KILL, UP};
+use crate::faults::resources::{DELAY, DISK};
+use crate::intent::Intent;
+use crate::plan::{Action, Plan, Step};
+use crate::request::Request;
+use crate::schedule::{Order, Schedule, normalized};
+use history::internal::Trigger;
+use history::{MessageKind, Rng, Time};
+use std::time::Duration;
+
+/// The rates of the clock of a leader that is to miss its timeouts, in parts per million.
+const SLOW_RATES: [i64; 2] = [50_000, 200_000];
+
+/// The number of kinds of messages at which the faults of one swarm strike.
+const MESSAGES_IN_SWARMS: usize = 4;
+
+/// The moments of one duel, ascending.
+struct Duel {
+    start: Time,
+    /// The messages of the old leader have arrived, so that an event concerns its successor.
+    armed: Time,
+    /// The successor has probably been elected.
+    elected: Time,
+    /// The old leader returns.
+    returned: Time,
+    /// Its successor returns.
+    healed: Time,
+    over: Time,
+}
+
+impl Duel {
+    /// A successor that no fault waits for stays connected, so there is no time between the two returns.
+    fn draw(start: Time, interval: Duration, has_event: bool, rng: &mut Rng) -> Duel {
+        let sixth = interval / 6;
+        let elected = start + rng.span(sixth * 5, sixth * 8);
+        let returned = elected + rng.span(Duration::ZERO, sixth * 2);
+        let healed = returned + rng.span(sixth * 4, sixth * 10) * u32::from(has_event);
+        Duel { start, armed: start + sixth, elected, returned, healed, over: healed + sixth * 2 }
+    }
+
+    /// Returns when a fault begins, and when it is repaired.
+    fn times(&self, request: &Request) -> (Time, Time) {
+        let begin = if request.when.is_some() { self.armed } else { self.start };
+        match request.intent.effect() {
+            Effect::Network => (begin, self.returned),
+            Effect::Partition => (begin, self.healed),
+            effect if effect.stops_nodes() && request.when.is_some() => (begin, self.elected),
+            effect if effect.stops_nodes() => (Time(self.elected.0 + 1), self.healed),
+            _ => (begin, self.over),
+        }
+    }
+}
+
+/// Draws duels until `end`, but no further one once there are more than `most` steps. An election should take up to one `interval`.
+pub(super) fn draw_duels(
+    schedule: &Schedule,
+    interval: Duration,
+    end: Time,
+    mut rng: Rng,
+    most: usize,
+) -> Plan {
+    let mut events = vec![None];
+    for request in &schedule.faults {
+        events.extend(request.when.map(Some).filter(|event| !events.contains(event)));
+    }
+    rng.shuffle(&mut events);
+
+    let (mut plan, mut start) = (Plan(Vec::new()), Time::ZERO + schedule.timing.start + interval);
+    for (number, event) in events.iter().cycle().enumerate() {
+        if start + interval * 2 >= end || plan.0.len() > most || schedule.faults.is_empty() {
+            break;
+        }
+
+        let duel = Duel::draw(start, interval, event.is_some(), &mut rng);
+        let (mut steps, is_first) = (Vec::new(), number < events.len());
+        for request in choose(&schedule.faults, *event, is_first, &mut rng) {
+            let (at, until) = duel.times(request);
+            let intent = request.draw(is_first, until.since(at), &mut rng);
+            let repair = Step::repair(until.max(at + intent.span()), &intent.kind);
+
+            steps.push(Step { at, when: request.when, action: Action::Inject(intent) });
+            steps.extend(Some(repair).filter(|repair| !steps.contains(repair)));
+        }
+
+        steps.sort_by_key(|step| step.at);
+        steps.into_iter().for_each(|step| plan.push_after_others(step));
+        start =
+            plan.0.last().map_or(duel.over, |last| last.at.max(duel.over)) + rng.span(interval / 2, interval);
+    }
+    plan
+}
+
+/// Chooses the faults of a duel among those that wait for its event or for none. No two of them conflict in one of these groups.
+fn choose<'s>(
+    all: &'s [Request],
+    event: Option<Trigger>,
+    takes_all: bool,
+    rng: &mut Rng,
+) -> Vec<&'s Request> {
+    let mut candidates = Vec::from_iter(all.iter().filter(|it| it.when.is_none() || it.when == event));
+    rng.shuffle(&mut candidates);
+
+    let mut chosen: Vec<&Request> = Vec::new();
+    for request in candidates {
+        let conflicts = |other: &&Request| {
+            other.when == request.when && other.intent.description.conflicts_with(request.intent.description)
+        };
+        let is_regular = request.when.is_some() || request.intent.effect() == Effect::Network;
+        if (takes_all || is_regular || rng.coin(0.7)) && !chosen.iter().any(conflicts) {
+            chosen.push(request);
+        }
+    }
+    chosen
+}
+
+impl Schedule {
+    /// Draws the faults of duels for a swarm, of the kinds that are requested without limits; `None` if these do not suffice.
+    pub(super) fn swarm_of_duels(&self, messages: &[MessageKind], rng: &mut Rng) -> Option<Schedule> {
+        let of_leaders = |kind: &'static FaultType| Intent::new(kind).of(Selector::Primaries);
+        let isolation = || Request::from(Intent::new(&PARTITION).variant("isolate"));
+        let slow_clock = Intent::new(&CLOCK).variant("drift").with(&RATE, *rng.pick(&SLOW_RATES)?);
+        let slow_sync_ms = (self.interval.as_millis() as i64 / 8).max(1);
+
+        let mut faults: Vec<Request> = vec![
+            of_leaders(&PACKETS).with(&LOSS, 1000).into(),
+            isolation().at(Trigger::NewLeader),
+            slow_clock.clone().of(Selector::Primaries).into(),
+            Request::from(slow_clock).at(Trigger::NewLeader),
+            Intent::new(&KILL).variant("restart").of(Selector::One).with(&DOWN, 1).with(&UP, 1).into(),
+            Intent::new(&DISK).variant("slow").of(Selector::All).with(&DELAY, slow_sync_ms).into(),
+        ];
+
+        // The sender of a message loses what it has not synced, and its only receiver is cut off.
+        let mut messages = messages.to_vec();
+        rng.shuffle(&mut messages);
+        for event in messages.into_iter().take(MESSAGES_IN_SWARMS).map(Trigger::Message) {
+            faults
+                .extend([isolation().at(event), Request::from(of_leaders(&CRASH).variant("lost")).at(event)]);
+        }
+
+        faults.retain(|request| self.has_any(request.intent.description));
+        let order = Order { duels: true, ..Order::default() };
+        let duels = Schedule { faults: normalized(faults), order, ..self.clone() };
+        (self.has_any(&PACKETS) && self.has_any(&PARTITION)).then_some(duels)
+    }
+}

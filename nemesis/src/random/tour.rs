@@ -1,0 +1,29 @@
+//! The end of a plan in which each node leads once: `--nemesis …,tour`.
+//!
+//! Most protocols answer reads at the leader. A follower with a wrong state stays unnoticed unless it leads later.
+
+use crate::Selector;
+use crate::faults::partition::{DROP, PARTITION, one_way};
+use crate::intent::Intent;
+use crate::parameters::Setting;
+use crate::plan::{Plan, Step};
+use history::{NodeId, Time};
+use std::time::Duration;
+
+/// Adds a turn for each node. In its turn, the previous leader is isolated, and no other node can reach a majority.
+pub(super) fn add_tour(plan: &mut Plan, nodes: u16, start: Time, duration: Duration) {
+    let (all, turn) = (NodeId::all(nodes), duration / u32::from(nodes.max(1)));
+    let isolation = Intent::new(&PARTITION).variant("isolate").of(Selector::Primaries);
+
+    for (number, hub) in (0..).zip(&all) {
+        let others = Vec::from_iter(all.iter().copied().filter(|node| node != hub));
+        let links = one_way(&others, &others).into_iter().map(|link| (link.from.into(), link.to.into()));
+        let star = Intent::new(&PARTITION).variant("grudge").with(&DROP, Setting::Links(links.collect()));
+
+        // Before the next turn, its node has time to catch up.
+        let at = start + turn * number;
+        plan.push_after_others(Step::inject(at + turn / 5, isolation.clone()));
+        plan.push_after_others(Step::inject(at + turn / 5, star));
+        plan.push_after_others(Step::repair(at + turn, &isolation.kind));
+    }
+}
