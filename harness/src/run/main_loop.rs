@@ -122,6 +122,8 @@ pub struct Run<'r, W: Write> {
     faulty_disks: BTreeSet<NodeId>,
     /// Whether the last repairs have begun.
     is_healed: bool,
+    /// Whether a node has exited without a fault that could explain it. No further round can make such a run valid.
+    has_lost_node: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -199,6 +201,7 @@ impl<'r, W: Write> Run<'r, W> {
             skipped: Vec::new(),
             faulty_disks: BTreeSet::new(),
             is_healed: false,
+            has_lost_node: false,
         })
     }
 
@@ -378,7 +381,10 @@ impl<'r, W: Write> Run<'r, W> {
         executor: &mut Executor,
         extension: &mut Extension,
     ) -> Result<(), HarnessError> {
-        while self.goes_on(Phase::Main) && extension.is_needed(&self.installed, self.is_starved()) {
+        while self.goes_on(Phase::Main)
+            && !self.has_lost_node
+            && extension.is_needed(&self.installed, self.is_starved())
+        {
             executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
             executor.append(extension.repairs(self.plan_time(executor)));
 
@@ -686,11 +692,15 @@ impl<'r, W: Write> Run<'r, W> {
         self.record(Event::Injected { fault: Box::new(fault.into()), result: Box::new(result) })
     }
 
-    /// Records an exit. After the last repairs, nothing else would start a node that exits late because of an I/O error, so the
-    /// repair of disks is repeated, once for each such node.
+    /// Records an exit. Once the disks are repaired, nothing might start a node that exits late because of an I/O error. So that
+    /// repair is repeated, once for each fault of the node's disk.
     fn handle_exit(&mut self, node: NodeId, how: String) -> Result<(), HarnessError> {
         self.record(Event::Died { node, how })?;
-        if self.is_healed && self.faulty_disks.remove(&node) {
+        let explaining = [FaultKind::Disk, FaultKind::Damage, FaultKind::Pressure];
+        self.has_lost_node |= !explaining.iter().any(|kind| self.injected.contains(&(*kind).into()));
+
+        let is_repaired = self.is_healed || !self.unrepaired.contains(&FaultKind::Disk.into());
+        if is_repaired && self.faulty_disks.remove(&node) {
             self.inject_fault(Fault::Repair(FaultKind::Disk.into()))?;
             self.execute_actions()?;
         }

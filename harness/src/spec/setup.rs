@@ -216,8 +216,9 @@ pub fn given_nodes(args: &TestSpec, system: &SystemSpec) -> Result<Option<u16>, 
         return Ok(Some(nodes));
     }
 
+    // Swarms draw three nodes or more. A system with fewer may not replicate at all, and its copies would seem to lose data.
     let of_definition = match system {
-        SystemSpec::Defined(definition) if !args.swarm => Some(definition.nodes),
+        SystemSpec::Defined(definition) if !args.swarm || definition.nodes < 3 => Some(definition.nodes),
         _ => None,
     };
     Ok(backend.default_nodes()?.or(of_definition))
@@ -383,6 +384,17 @@ pub fn bug(name: &str, system: &str) -> Result<Bug, HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_swarm_makes_no_cluster_of_a_single_server() {
+        let given = |nodes: u16| {
+            let text = format!("name = 'a'\nnodes = {nodes}\nprocess = [{{ name = 'a', start = ['a'] }}]");
+            let system =
+                SystemSpec::Defined(systems::internal::Description::parse(&text, None).unwrap().into());
+            given_nodes(&TestSpec { swarm: true, ..TestSpec::new("a") }, &system).unwrap()
+        };
+        assert_eq!([1, 2, 3].map(given), [Some(1), Some(2), None]);
+    }
 
     #[test]
     fn concurrency_is_a_number_or_a_multiple() {

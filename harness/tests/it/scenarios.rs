@@ -54,12 +54,24 @@ fn a_sweep_has_each_scenario_that_can_run_unless_the_user_has_chosen_settings() 
 }
 
 #[test]
+fn a_run_is_not_extended_for_a_fault_after_a_node_has_failed() {
+    let project = Project::votes(
+        r#"name = "brief"
+        nodes = 1
+        process = [{ name = "brief", start = ["sh", "-c", "until test -e {{ dir }}/end; do sleep 0.1; done; exit 3"] }]
+        fault = [{ name = "end", inject = ["sh", "-c", "touch {{ dir }}/end; false"] }]"#,
+    );
+    let ended = project.expect(1, "test app.toml --on local --nemesis end --time-limit 2s -- true");
+    assert!(ended.out.contains("end 0 installed, 1 doubtful"), "{}", ended.transcript());
+}
+
+#[test]
 #[ignore = "real: needs Redis and namespaces"]
 fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up() {
     let project = Project::votes("");
     for (scenario, shown) in [("durable", "crash"), ("replica", "same state after the repairs: 3")] {
         let line = format!(
-            "test redis --swarm --set scenario={scenario} --on sim --seed 2 --time-limit 6s --rate 20"
+            "test redis --swarm --set scenario={scenario} --on sim --seed 2 --time-limit 6s --rate 20 --disk-model posix"
         );
         assert!(project.expect(0, &line).out.contains(shown), "{scenario}");
     }

@@ -1,6 +1,7 @@
 //! Starts, signals, observes and reaps the processes of one node.
 
 pub(crate) mod log_lines;
+mod panics;
 mod process_state;
 pub(crate) mod sync_count;
 pub(crate) mod wall_clock_offset;
@@ -37,6 +38,8 @@ pub const LOG: &str = "node.log";
 /// How often the status of a node is requested. In a simulator, each request costs as much as an operation.
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
 const SIMULATED_STATUS_INTERVAL: Duration = Duration::from_millis(500);
+/// How much of the end of a log is searched for the message of a panic.
+const TRACE_BYTES: u64 = 1 << 20;
 /// How long a container engine may take to report that a container has exited, after its process has ended. It may take as long
 /// again to report the exit status, or to remove the container.
 pub const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -629,6 +632,11 @@ impl Node {
     }
 
     fn last_log_line(&self) -> String {
+        let log = log_file::tail(&self.log, TRACE_BYTES).unwrap_or_default();
+        if let Some(message) = panics::message(&String::from_utf8_lossy(&log)) {
+            return message;
+        }
+
         let mut lines = self.log_tail(2);
         let last = lines.pop().unwrap_or_else(|| "none".to_owned());
         // The supervisor adds a line about the process that has exited. The cause is in the line before.

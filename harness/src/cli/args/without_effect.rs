@@ -16,7 +16,12 @@ pub fn refuse_without_effect(args: &TestArgs) -> Result<(), HarnessError> {
     args.target_options().refuse_misplaced(args.on)?;
 
     // The rest depends on the target that is chosen.
-    if args.on == TargetName::Auto { Ok(()) } else { args.outline().refuse_without_effect() }
+    if args.on == TargetName::Auto {
+        return Ok(());
+    }
+    let mut outline = args.outline();
+    outline.on = outline.on.for_system_named(&args.system);
+    outline.refuse_without_effect()
 }
 
 /// Removes the options that version 0.1 of `tribunal test` accepted and ignored, and returns a warning for each. Users' scripts
