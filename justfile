@@ -36,6 +36,7 @@ lint:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
     cargo clippy --package tribunal-checkers -- -D warnings
+    for crate in targets/systems/examples/*/Cargo.toml; do cargo fmt --check --manifest-path $crate && cargo clippy --manifest-path $crate --target-dir target/examples -- -D warnings || exit; done
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
     cargo deny check --hide-inclusion-graph bans licenses sources
     actionlint

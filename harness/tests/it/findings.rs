@@ -1,28 +1,52 @@
-//! The commands of the page on findings give the results that it states.
+//! The commands of the pages on findings give the results that they state.
 
 use crate::test_program::{ProgramResult, tribunal};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
 
-/// Returns the lines of all code blocks of the page that have this label.
-fn lines_of(label: &str) -> Vec<&'static str> {
-    let blocks = include_str!("../../../docs/findings.md").split("```sh ").skip(1);
+const KNOWN: &str = include_str!("../../../docs/findings.md");
+const NEW: &str = include_str!("../../../docs/new-findings.md");
+
+/// Returns the lines of all code blocks of a page that have this label.
+fn lines_of(page: &'static str, label: &str) -> Vec<&'static str> {
+    let blocks = page.split("```sh ").skip(1);
     let blocks = blocks.filter_map(|rest| rest.strip_prefix(label)?.strip_prefix('\n')?.split("```").next());
     blocks.flat_map(str::lines).collect()
 }
 
+/// Returns the directory in which commands run. It stands for the top of the repository.
+fn home() -> &'static Path {
+    let home = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let _exists = symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/../targets"), home.join("targets"));
+    home
+}
+
+/// Installs the systems of a page in a directory of their own, unless it has this program. Returns the `PATH` with them.
+fn install(page: &'static str, program: &str) -> String {
+    let prefix = format!("./for-{program}");
+    let programs = home().join(&prefix).join("bin");
+    for line in lines_of(page, "install").into_iter().filter(|_| !programs.join(program).exists()) {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &line.replace("./systems", &prefix)]).current_dir(home());
+        assert!(shell.status().is_ok_and(|status| status.success()), "{line}");
+    }
+    format!("{}:{}", programs.display(), std::env::var("PATH").expect("there is a PATH"))
+}
+
 /// Runs the commands with this `PATH`. Returns the numbers of valid and of invalid runs.
-fn run_documented(label: &str, path: &str) -> [u32; 2] {
+fn run_documented(page: &'static str, label: &str, path: &str) -> [u32; 2] {
     let store = TempDir::new().expect("there is a temporary directory");
     let mut verdicts = [0, 0];
-    for line in lines_of(label) {
+    for line in lines_of(page, label) {
         let (command, expected) = line.split_once('#').expect("the expected result is in a comment");
         let args: Vec<&str> = command.split_whitespace().skip(1).collect();
-        let output = tribunal(&args, store.path()).env("PATH", path).output();
+        let output = tribunal(&args, store.path()).env("PATH", path).current_dir(home()).output();
         let ended = ProgramResult::of(output.expect("the program starts"));
         let (code, anomaly) = match expected.trim().split_once(": ") {
             Some(("INVALID", anomaly)) => (1, anomaly),
+            _ if args[0] == "sweep" => (0, " 0 invalid"),
             _ => (0, "VALID"),
         };
         assert_eq!(ended.code, Some(code), "{line}: {}", ended.transcript());
@@ -35,17 +59,17 @@ fn run_documented(label: &str, path: &str) -> [u32; 2] {
 #[test]
 #[ignore = "soak: runs every documented finding with Debian's packages"]
 fn soak_documented_findings_are_found() {
-    assert_eq!(run_documented("findings", &std::env::var("PATH").unwrap()), [11, 9]);
+    assert_eq!(run_documented(KNOWN, "findings", &std::env::var("PATH").unwrap()), [11, 9]);
 }
 
 #[test]
 #[ignore = "soak: installs four systems with micromamba, and runs their findings"]
 fn soak_documented_findings_are_found_in_the_systems_of_conda_forge() {
-    let home = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let (install, programs) = (lines_of("install")[0], home.join("systems/bin"));
-    if !programs.join("spark-class").exists() {
-        assert!(Command::new("sh").args(["-c", install]).current_dir(home).status().unwrap().success());
-    }
-    let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
-    assert_eq!(run_documented("conda-forge", &path), [4, 4]);
+    assert_eq!(run_documented(KNOWN, "conda-forge", &install(KNOWN, "spark-class")), [4, 4]);
+}
+
+#[test]
+#[ignore = "soak: installs OmniPaxos and PySyncObj, and runs the new findings with their controls"]
+fn soak_new_findings_are_found_and_their_controls_are_valid() {
+    assert_eq!(run_documented(NEW, "examples", &install(NEW, "omnipaxos-node")), [5, 5]);
 }
