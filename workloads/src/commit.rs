@@ -10,6 +10,7 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::txns::read_txn;
 use crate::{Context, Edge, Generator, GeneratorStep, Settings};
+use checkers::atomicity::AtomicityWithAborts;
 use checkers::{Atomicity, TornCommit};
 use history::{Call, CallKind, Event, Key, Mop, NodeId, Outcome, Phase, ProcessId, Reply, Rng, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,16 +22,23 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     calls: &[CallKind::Txn, CallKind::Ledger],
     edges: &[Edge::UnwrittenKey],
     options: SupportedSettings::Keys,
-    levels: || vec![NONBLOCKING, "atomic"],
+    levels: || vec![NONBLOCKING, "atomic", "atomic-nonblocking-may-abort", "atomic-may-abort"],
     make,
     checkers: |level| {
-        let nonblocking = level == NONBLOCKING;
-        vec![Box::new(Atomicity { nonblocking, grace: GRACE, ..Atomicity::default() }), Box::new(TornCommit)]
+        let atomicity =
+            Atomicity { nonblocking: level.starts_with(NONBLOCKING), grace: GRACE, ..Atomicity::default() };
+        match level.ends_with(MAY_ABORT) {
+            true => vec![Box::new(AtomicityWithAborts(atomicity)), Box::new(TornCommit)],
+            false => vec![Box::new(atomicity), Box::new(TornCommit)],
+        }
     },
 };
 
 /// No node aborts once another has passed the point after which it can only commit.
 const NONBLOCKING: &str = "atomic-nonblocking";
+
+/// The end of the levels at which a transaction may abort although no fault was injected.
+const MAY_ABORT: &str = "-may-abort";
 
 /// The time that nodes have to decide open transactions after all faults are repaired.
 const GRACE: Duration = Duration::from_secs(5);

@@ -113,11 +113,32 @@ impl Checker for Atomicity {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
+        self.report_with(history, &disturbances(history, self.grace.max(SETTLING)))
+    }
+}
+
+/// Checks all rules of [`Atomicity`] but AC4, for a network that delays messages beyond the timeouts without any fault.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct AtomicityWithAborts(pub Atomicity);
+
+impl Checker for AtomicityWithAborts {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        self.0.report_with(history, &[(Time::ZERO, Time::NEVER)])
+    }
+}
+
+impl Atomicity {
+    /// Checks a history in which transactions may abort during these time spans.
+    fn report_with(&self, history: &History, disturbances: &[(Time, Time)]) -> Report {
         let logs = NodeLogs::collect(&self.records, history);
         let attempts = attempts(&logs, history);
         let mut anomalies = lost(&logs, &attempts, history);
-        let (settled, disturbances) =
-            (settled(history, self.grace), disturbances(history, self.grace.max(SETTLING)));
+        let settled = settled(history, self.grace);
         for ((txn, _), attempt) in &attempts {
             let mut report = |name: &str, explanation: String| {
                 let events = attempt.client.map(|(_, at)| at);
@@ -131,7 +152,7 @@ impl Checker for Atomicity {
             if self.nonblocking {
                 attempt.nonblocking(&mut report);
             }
-            if is_undisturbed(&disturbances, attempt.span) {
+            if is_undisturbed(disturbances, attempt.span) {
                 attempt.nontriviality(&mut report);
             }
             attempt.termination(|node| had_time(&logs, (history, settled), node), &mut report);

@@ -36,6 +36,11 @@ impl ProtocolSettings {
         Ok(settings)
     }
 
+    /// Returns whether messages can take longer than the timeouts of the protocol without any fault.
+    pub fn may_miss_timeouts(&self) -> bool {
+        self.conditions.stragglers > 0 || self.timing.election < Timing::default().election
+    }
+
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         let permille = || {
             let number = value.parse().ok().filter(|number| *number <= 1000);

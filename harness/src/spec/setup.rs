@@ -65,7 +65,13 @@ pub fn workload(args: &TestSpec, system: &SystemSpec, rng: Rng) -> Result<(Workl
         format!("{why}{}", suggest::hint(name, known))
     });
     let reached = found.and_then(|entry| {
-        let claimed = documented_level(system, entry);
+        // A late message is a failure, although the history has no fault for it.
+        let may_be_late = ProtocolSettings::of(args, system).is_ok_and(|it| it.may_miss_timeouts());
+        let claimed = documented_level(system, entry).map(|level| match level {
+            "atomic" if may_be_late => "atomic-may-abort",
+            "atomic-nonblocking" if may_be_late => "atomic-nonblocking-may-abort",
+            level => level,
+        });
         let level = entry.level(args.expect.as_deref().map_or(claimed, Ok)?)?;
         Ok((entry.workload(&settings, Some(level), rng)?, level.to_owned()))
     });

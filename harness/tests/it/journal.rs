@@ -248,6 +248,17 @@ fn a_node_that_exits_after_the_last_repair_of_its_disk_is_started_once_more() {
     assert_eq!(written, mock.made);
 }
 
+#[test]
+fn a_node_that_exits_after_an_earlier_repair_of_its_disk_does_not_wait_for_the_last() {
+    let plan = r#"[["0.5s", "disk:write-errors:n2"], ["0.6s", "repair:disk"]]"#;
+    let (mock, ..) = follow_on_mock(plan, None, |_| false);
+
+    let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
+    let events = history.entries().iter().map(|entry| &entry.event);
+    let main = events.take_while(|event| **event != Event::Phase(Phase::Heal));
+    assert_eq!(main.filter(|event| matches!(event, Event::Inject(fault) if fault.is_repair())).count(), 2);
+}
+
 /// Returns a plan with a kill and these rollbacks, of which each takes so many seconds.
 fn slow_plan(seconds: &[u32]) -> String {
     let rollback = |seconds: &u32| {

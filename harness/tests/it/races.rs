@@ -289,6 +289,11 @@ fn sound_protocols_stay_valid_in_the_runs_that_once_showed_their_faults() {
             "raft --seed 1336 --workload watch --keys 1 --nodes 3 --set election_timeout=40ms --set stragglers=100 --retry --timeout 20ms \
              --nemesis-interval 120ms --snapshot-every 40 --nemesis {rounds},kill:restart,disk,members,rounds"
         ),
+        // A late vote before the first fault counted as an abort without any failure.
+        format!(
+            "two-phase --seed 5127 --workload commit --nodes 3 --set election_timeout=30ms --set stragglers=10 --nemesis-interval 150ms \
+             --timeout 15ms --time-limit 2s --nemesis {rounds},kill:restart,rounds"
+        ),
         // Proposers gave up each attempt before the disk had synced.
         format!(
             "paxos --seed 105 --keys 1 --nodes 6 --set election_timeout=20ms --set stragglers=100 --nemesis-interval 60ms --timeout 60ms --snapshot-every 3 \

@@ -61,8 +61,11 @@ fn a_run_is_not_extended_for_a_fault_after_a_node_has_failed() {
         process = [{ name = "brief", start = ["sh", "-c", "until test -e {{ dir }}/end; do sleep 0.1; done; exit 3"] }]
         fault = [{ name = "end", inject = ["sh", "-c", "touch {{ dir }}/end; false"] }]"#,
     );
-    let ended = project.expect(1, "test app.toml --on local --nemesis end --time-limit 2s -- true");
-    assert!(ended.out.contains("end 0 installed, 1 doubtful"), "{}", ended.transcript());
+    let ended = project.expect(
+        1,
+        "test app.toml --on local --nemesis end:lasting=9s --nemesis-interval 400ms --time-limit 4s -- true",
+    );
+    assert!(ended.out.contains("end 1 doubtful"), "{}", ended.transcript());
 }
 
 #[test]
