@@ -76,14 +76,20 @@ fn each_fault_does_what_it_says(bank: &Bank, target: &str) {
             .find(|word| word.starts_with("/charges/"))
             .expect("the evidence names the request");
 
-        let first = front.lines().find_map(|line| line.strip_prefix(&format!("front POST {path} ")));
+        let mut attempts = front.lines().filter_map(|line| line.strip_prefix(&format!("front POST {path} ")));
+        let (first, retry) = (attempts.next(), attempts.next());
         let charged = ledger.lines().filter(|line| *line == format!("charged {path}")).count();
         // A busy machine can make any reply late.
         assert!(
             first == Some(outcome) || first == Some("late") && variant == "twice",
             "{variant} on {target}: {first:?}"
         );
-        assert_eq!(charged, deliveries, "{variant} on {target}");
+        // The next fault may hit the retry, which then need not arrive.
+        let is_retry_hit = retry.is_some_and(|outcome| !["200", "late"].contains(&outcome));
+        assert!(
+            charged == deliveries || is_retry_hit && charged + 1 == deliveries,
+            "{variant} on {target}: charged {charged} times, retry: {retry:?}"
+        );
     }
 }
 

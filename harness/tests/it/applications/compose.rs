@@ -33,8 +33,8 @@ fn objects_of(pid: u32) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "real: needs Docker with Compose, and pytest"]
-fn containers_of_a_compose_file_show_a_retry_that_is_not_idempotent() {
+#[ignore = "soak: runs a test suite against a Compose file for two minutes"]
+fn soak_containers_of_a_compose_file_show_a_retry_that_is_not_idempotent() {
     let image = PythonImage::make();
     let project = project(&image, FILE);
     let pause =
@@ -47,7 +47,7 @@ fn containers_of_a_compose_file_show_a_retry_that_is_not_idempotent() {
     let mut test = project.command(test).stdout(Stdio::null()).spawn().unwrap();
     assert_eq!(test.wait().unwrap().code(), Some(1));
     let story = project.reports()["the command succeeds"]["anomalies"][0]["story"].to_string();
-    assert!(story.contains("AssertionError: assert 30"), "{story}");
+    assert!(story.contains("AssertionError: assert 3") && story.contains(" == 300"), "{story}");
     assert_eq!(
         json_file(&project.path("store/latest/test.json"))["application"]["nodes"].to_string(),
         r#"["store","web1","web2"]"#
