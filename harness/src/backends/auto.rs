@@ -20,6 +20,6 @@ impl Backend for Auto {
     }
 
     fn forms(&self) -> &'static [Form] {
-        &[Form::Maelstrom, Form::Compose]
+        &[Form::Maelstrom, Form::Compose, Form::Manifests]
     }
 }

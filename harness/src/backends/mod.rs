@@ -6,6 +6,7 @@
 mod auto;
 pub(crate) mod docker;
 pub(crate) mod interface;
+pub(crate) mod kubernetes;
 mod local;
 pub(crate) mod netns;
 pub(crate) mod nodes;
@@ -44,6 +45,8 @@ pub enum Target {
     Docker(EngineOptions),
     /// Processes on other hosts. It needs the feature `ssh`.
     Ssh(ssh::HostOptions),
+    /// Pods of a Kubernetes cluster.
+    Kubernetes(kubernetes::KubernetesOptions),
 }
 
 impl Target {
@@ -93,6 +96,7 @@ impl Target {
             Target::Vm(options) => options,
             Target::Docker(options) => options,
             Target::Ssh(options) => options,
+            Target::Kubernetes(options) => options,
         }
     }
 
@@ -104,6 +108,7 @@ impl Target {
             Target::Vm(options) => Some(options),
             Target::Docker(options) => Some(options),
             Target::Ssh(options) => Some(options),
+            Target::Kubernetes(options) => Some(options),
         }
     }
 }

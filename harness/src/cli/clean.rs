@@ -6,7 +6,7 @@
 
 use crate::backends::interface::Cleaned;
 use crate::cli::args::EngineArgs;
-use crate::cli::args::targets::{InfrastructureArgs, MachineArgs, TargetOptions};
+use crate::cli::args::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use cluster::HarnessError;
@@ -56,6 +56,9 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         report_step(container.map(|name| format!("reverted the faults in the container {name}")));
     }
     systems::repair_faults(Process::is_gone).into_iter().for_each(&mut report_step);
+    for step in live::kubernetes::clean_recorded() {
+        report_step(step.map_err(|error| error.to_string()));
+    }
 
     for cleaned in options.reachable().into_iter().flat_map(|name| options.target(name).backend().clean()) {
         match cleaned {
@@ -73,7 +76,11 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
 /// those without which more is cleaned, only cause a warning.
 fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
     for option in options.misplaced(&options.reachable()) {
-        let (flag, why) = (option.flag, "it requires --hosts FILE");
+        let is_of_pods = option.target == TargetName::Kubernetes;
+        let (flag, why) = (
+            option.flag,
+            if is_of_pods { "it requires --kube-context or --namespace" } else { "it requires --hosts FILE" },
+        );
         if !option.was_ignored {
             return Err(HarnessError::new(format!("use {flag}"), why));
         }
@@ -85,6 +92,8 @@ fn refuse_without_effect(options: &TargetOptions) -> Result<(), HarnessError> {
         (!containers.is_empty(), "--containers"),
         (compose.is_some(), "--compose"),
         (image.is_some(), "--image"),
+        (!options.infrastructure.pods.manifests.is_empty(), "--manifests"),
+        (options.infrastructure.pods.selector.is_some(), "--selector"),
     ];
     for (_, flag) in ignored.iter().filter(|(typed, _)| *typed) {
         terminal::warn(&format!(

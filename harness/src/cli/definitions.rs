@@ -1,10 +1,10 @@
 //! `tribunal show` and `tribunal init`: definitions of systems as starting points for others.
 
-use crate::cli::args::{InitArgs, ShowArgs};
+use crate::cli::args::{InitArgs, MoreInitArgs, ShowArgs};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::spec::command::quote_for_shell;
-use crate::spec::{EngineOptions, Target, compose, suggest};
+use crate::spec::{EngineOptions, KubernetesOptions, Target, compose, manifests, suggest};
 use cluster::HarnessError;
 use std::fs;
 use std::io::Write;
@@ -34,7 +34,7 @@ const NODES: [(&str, &str); 4] = [
     ("Cargo.toml", include_str!("../../../targets/maelstrom/nodes/manifest.toml")),
 ];
 
-/// The name of the definition that is written for a Compose file.
+/// The name of the definition that is written for a Compose file or for pods.
 const COMPOSED: &str = "tribunal.toml";
 
 /// Prints the definition of a system, or the one in a file. Returns `Exit::Usage` if there is none, otherwise `Exit::Valid`.
@@ -95,12 +95,48 @@ pub fn init_for_compose(args: &InitArgs, file: &Path) -> Exit {
             &[(COMPOSED, &(outline.text(args.directory.canonicalize().ok().as_deref()) + &rest))],
         )
     });
+    announce(written, args, &[])
+}
+
+/// The same for manifests of Kubernetes, or for the pods of a namespace.
+pub fn init_for_pods(args: &InitArgs, more: &MoreInitArgs) -> Exit {
+    let options = KubernetesOptions {
+        context: more.kube_context.clone(),
+        selector: more.selector.clone(),
+        ..Default::default()
+    };
+    let outline = match &more.namespace {
+        Some(namespace) => manifests::Outline::of_namespace(&options, namespace),
+        None => manifests::Outline::of_files(&more.manifests),
+    };
+
+    let written = outline.and_then(|outline| {
+        let served = outline.workloads.iter().find_map(|it| Some((&*it.name, *it.ports.first()?)));
+        let (role, port) = served.unwrap_or((&outline.workloads[0].name, 8080));
+        let rest = include_str!("../../../targets/systems/examples/manifests.txt");
+        let rest = rest.replace("ROLE", role).replace("PORT", &port.to_string());
+        write(
+            &args.directory,
+            &[(COMPOSED, &(outline.text(args.directory.canonicalize().ok().as_deref()) + &rest))],
+        )
+    });
+
+    let given = [("--kube-context", &more.kube_context), ("--namespace", &more.namespace)];
+    let given = given.into_iter().filter_map(|(option, value)| Some([option, value.as_deref()?]));
+    announce(written, args, &Vec::from_iter([["--on", "kubernetes"]].into_iter().chain(given).flatten()))
+}
+
+/// Prints how to test the definition that was written, with these options.
+fn announce(written: Result<(), HarnessError>, args: &InitArgs, options: &[&str]) -> Exit {
     if let Err(error) = written {
         return terminal::fail(&error, Exit::Usage);
     }
-    let path = quote_for_shell(&[args.directory.join(COMPOSED).display().to_string()]);
+
+    let path = args.directory.join(COMPOSED).display().to_string();
+    let words = Vec::from_iter([path].into_iter().chain(options.iter().map(|word| (*word).to_owned())));
+    let (path, words) = (quote_for_shell(&words[..1]), quote_for_shell(&words));
     terminal::print(&format!(
-        "wrote {path}; its comments show what you can add\n\nRun your test suite under faults:\n\n  tribunal test {path} -- pytest\n"
+        "wrote {path}; its comments show what you can add\n\nRun your test suite under faults:\n\n  tribunal test {words} -- pytest\n"
     ));
     Exit::Valid
 }

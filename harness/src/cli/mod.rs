@@ -45,6 +45,9 @@ pub fn main() -> ExitCode {
         live::serve_as_helper();
         return ExitCode::SUCCESS;
     }
+    if let Some(exit) = live::kubernetes::run_program(&arguments) {
+        return exit;
+    }
     if let Some(exit) = execute::execute(&arguments).or_else(|| pod::execute(&arguments)) {
         return exit.into();
     }
@@ -77,6 +80,9 @@ fn run(command: Command) -> ExitCode {
         Command::List { args, .. } => list::list(&args).into(),
         Command::Init { args, more } => match &more.compose {
             Some(file) => definitions::init_for_compose(&args, file).into(),
+            None if more.namespace.is_some() || !more.manifests.is_empty() => {
+                definitions::init_for_pods(&args, &more).into()
+            }
             None => definitions::init(&args, &more.example).into(),
         },
         Command::Show(args) => definitions::show(&args).into(),

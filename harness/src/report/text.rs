@@ -29,6 +29,7 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
     let bug = file.bug.as_ref().map(|bug| format!(" with the bug {bug}")).unwrap_or_default();
     let better = if file.workload.starts_with(workloads::maelstrom::PREFIX) { "sim" } else { "netns" };
     let auto_reason = auto_reason.map(|why| format!(" (not on {better}: {why})")).unwrap_or_default();
+    let place = file.place.as_ref().map(|place| format!(", in {place}")).unwrap_or_default();
     let interval = file.nemesis_interval_ms;
     let swarm = format!("swarm: this seed injects {}, about every {interval} ms\n", file.nemesis_list);
     let swarm = if file.swarm { swarm } else { String::new() };
@@ -36,7 +37,7 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
     let counted = |count: u32, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
 
     format!(
-        "{}{bug} on {}{auto_reason}: {}, {}, workload {}, seed {}\n{names}{swarm}run directory: {}\n",
+        "{}{bug} on {}{place}{auto_reason}: {}, {}, workload {}, seed {}\n{names}{swarm}run directory: {}\n",
         file.system,
         file.target,
         counted(file.nodes.into(), "node"),

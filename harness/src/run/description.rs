@@ -52,6 +52,7 @@ impl PreparedTest {
             },
             started: self.started.clone(),
             system: system.name().to_owned(),
+            place: self.place.clone(),
             target: spec.on.name().to_owned(),
             // `tribunal check` must not take the checkers of a built-in workload for those of the user.
             workload: format!("{}{}", if test.workload.is_some() { "own-" } else { "" }, workload.name),

@@ -50,6 +50,8 @@ pub struct PreparedTest {
     pub(super) faults: PlannedFaults,
     /// How many messages the nodes have sent, if a test may limit that.
     sent_messages: Option<u64>,
+    /// Where the nodes are, if the name of the target does not say that.
+    pub(super) place: Option<String>,
     /// Cleans up if this process is killed. Declared after the cluster, so that after a panic the cluster is dropped
     /// first.
     warden: Option<Warden>,
@@ -94,15 +96,16 @@ impl PreparedTest {
 
         let (deployed, faults) =
             assembly.deploy(Some(&run_directory.path)).map_err(|error| secrets.masked_error(error))?;
-        let sent_messages = match &deployed {
-            Deployed::Cluster(cluster) => cluster.count_messages(),
-            Deployed::Enclosure(_) => None,
+        let (sent_messages, place) = match &deployed {
+            Deployed::Cluster(cluster) => (cluster.count_messages(), cluster.place()),
+            Deployed::Enclosure(_) => (None, None),
         };
 
         Ok(PreparedTest {
             deployed: Some(deployed),
             faults,
             sent_messages,
+            place,
             secrets,
             assembly,
             warden: None,

@@ -1,6 +1,6 @@
 //! Compose files as systems: the definition that stands for one.
 
-use super::{EngineOptions, Target};
+use super::{EngineOptions, Target, manifests};
 use cluster::HarnessError;
 use live::{ComposeFile, ComposeService};
 use std::fmt::Write;
@@ -10,6 +10,10 @@ use systems::internal::{Description, SystemSpec};
 
 /// Returns whether the name of a system is that of a Compose file, or a list of them with colons.
 fn is_file(system: &str) -> bool {
+    is_yaml(system) && !manifests::is_file(Path::new(system))
+}
+
+fn is_yaml(system: &str) -> bool {
     Path::new(system)
         .extension()
         .is_some_and(|ending| ["yml", "yaml"].iter().any(|it| ending.eq_ignore_ascii_case(it)))
@@ -22,14 +26,26 @@ pub fn is_project(system: &str) -> bool {
             && systems::internal::find(system).is_ok_and(|it| it.application().compose.is_some())
 }
 
-/// Like [`systems::internal::find`], but also accepts a Compose file, which the engine of the target reads.
+/// Like [`systems::internal::find`], but also accepts manifests of Kubernetes, and a Compose file, which the engine of the target reads.
 ///
 /// # Errors
 /// If there is no such system, or its file is invalid.
 pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
-    if !is_file(system) {
+    if !is_yaml(system) {
         return systems::internal::find(system);
     }
+    if !is_file(system) {
+        let (text, home) = (
+            manifests::Outline::of_files(&[system.into()])?.text(None),
+            Path::new(system).canonicalize().ok(),
+        );
+        let definition =
+            Description::parse(&text, home.as_deref().and_then(Path::parent).map(Path::to_owned));
+        return Ok(SystemSpec::Defined(Arc::new(
+            definition.map_err(|why| HarnessError::new(format!("use the manifests {system}"), why))?,
+        )));
+    }
+
     let engine = on.engine().cloned().unwrap_or_default();
     let outline = Outline::of(Path::new(system), &engine.command)?;
     let home = outline.files[0].parent().map(Path::to_owned);

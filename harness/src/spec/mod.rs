@@ -5,6 +5,7 @@ pub(crate) mod compose;
 pub(crate) mod faults;
 pub(crate) mod guarantees;
 mod input;
+pub(crate) mod manifests;
 pub(crate) mod operations;
 pub(crate) mod passwords;
 pub(crate) mod programs;
@@ -21,6 +22,7 @@ mod values;
 
 pub use crate::backends::Target;
 pub use crate::backends::docker::EngineOptions;
+pub use crate::backends::kubernetes::KubernetesOptions;
 pub use crate::backends::sim::SimOptions;
 pub use crate::backends::ssh::{HostOptions, Secret};
 pub use crate::backends::vm::VmOptions;

@@ -43,6 +43,8 @@ pub struct Check {
     pub timeout: Duration,
     /// How long the command is repeated after all repairs.
     pub within: Duration,
+    /// The environment variables that the running cluster adds.
+    pub environment: Vec<(String, String)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,6 +160,7 @@ impl Check {
         let usual_timeout = if is_short { TIMEOUT } else { LONG_TIMEOUT };
 
         let check = Check {
+            environment: Vec::new(),
             name: section.name.get_ref().trim().to_owned(),
             place: format!("line {} of the definition", definition.line_of(&section.name)),
             workload: section.workload.as_deref().map(typed::name),
@@ -306,6 +309,7 @@ impl Rules {
     /// Returns the checks of a test with this workload: those of the definition, and the command of the test.
     pub fn checks_of(self, spec: &TestSpec, workload: &str) -> Vec<Check> {
         let typed = (!spec.command.is_empty()).then(|| Check {
+            environment: Vec::new(),
             name: "the command succeeds".to_owned(),
             place: "the command line".to_owned(),
             workload: None,

@@ -1,4 +1,4 @@
-//! Reads the logs of nodes for the report page, with the time of each line on the clock of the history.
+//! Reads the logs of nodes and the events of their pods for the report page, with the time of each line on the clock of the history.
 
 pub(super) mod sizes;
 
@@ -45,10 +45,13 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
         // In a downloaded run, a link could put any file of this machine into the page.
         let is_inside =
             |log: &PathBuf| run.canonicalize().is_ok_and(|run| log.starts_with(run)) && log.is_file();
-        let log = entry.path().join("node.log").canonicalize().ok().filter(is_inside);
-        let Some(Ok(file)) = log.as_ref().map(File::open) else { continue };
-        let sizes = log.as_deref().map(LogSizes::beside).unwrap_or_default();
-        lines.extend(read_log((BufReader::new(file), &sizes), node, epoch_ns, period, &timestamps));
+        for name in ["node.log", "events.log"] {
+            let log = entry.path().join(name).canonicalize().ok().filter(is_inside);
+            let Some(Ok(file)) = log.as_ref().map(File::open) else { continue };
+            let sizes =
+                log.as_deref().filter(|_| name == "node.log").map(LogSizes::beside).unwrap_or_default();
+            lines.extend(read_log((BufReader::new(file), &sizes), node, epoch_ns, period, &timestamps));
+        }
     }
     lines.sort_by_key(|line| (line.time, line.node));
     lines

@@ -86,6 +86,9 @@ pub struct TestFile {
     /// The same as a value, for [`TestFile::spec`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) spec: Option<serde_json::Value>,
+    /// Where the nodes were, if the name of the target does not say that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) place: Option<String>,
     /// The faults and the seed, as far as the user has given them, such as `, seed 7`; `None` in runs of older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) given: Option<String>,

@@ -6,6 +6,7 @@ pub(crate) mod members;
 mod names;
 pub(crate) mod packets;
 pub(crate) mod partition;
+mod pods;
 pub(crate) mod processes;
 pub(crate) mod requests;
 pub(crate) mod resources;
@@ -36,6 +37,7 @@ pub static FAULT_TYPES: &[FaultType] = &[
         Effect::Processes,
         "one thread of a node is paused before a system call, while its others go on; not in `all`",
     ),
+    pods::PODS,
 ];
 
 /// The description that all faults of the user share.

@@ -107,6 +107,18 @@ pub trait Cluster {
         Ok(self.next(until)?.map(Reported::from))
     }
 
+    /// Returns where the nodes are, if the name of the target does not say that.
+    #[doc(hidden)]
+    fn place(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns what there is to know if an orchestrator runs the nodes, and so starts killed ones before their repair.
+    #[doc(hidden)]
+    fn orchestration(&self) -> Option<crate::internal::Orchestration> {
+        None
+    }
+
     /// Returns whether a fault or a repair was requested that is not in force yet. Its result may come much later than that.
     #[doc(hidden)]
     fn has_pending_faults(&self) -> bool {

@@ -77,3 +77,10 @@ impl From<ClusterEvent> for Reported {
         Reported { event, facts: Vec::new() }
     }
 }
+
+/// What commands of the user need to know about nodes that an orchestrator runs.
+#[derive(Debug, Clone, Default)]
+pub struct Orchestration {
+    /// The environment variables with the namespace and the addresses of Services.
+    pub environment: Vec<(String, String)>,
+}

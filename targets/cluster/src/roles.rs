@@ -49,7 +49,7 @@ impl Roles {
         self.iter().flat_map(|(_, nodes)| nodes).map(|node| self.name(*node)).collect()
     }
 
-    /// Returns the role that the name of a node begins with. Only services of a Compose file can end with a digit.
+    /// Returns the role that the name of a node begins with. Only services of a Compose file and workloads of Kubernetes can end with a digit.
     pub fn in_name(name: &str) -> &str {
         name.trim_end_matches(|c: char| c.is_ascii_digit())
     }

@@ -40,7 +40,7 @@ pub struct ClusterState {
 /// How much longer than one node a whole cluster may take to start and to elect a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The advice if the system has data of an earlier run.
-const NOT_EMPTY: &str = "a history must begin with an empty system: remove the containers with their volumes and create \
+const NOT_EMPTY: &str = "a history must begin with an empty system: remove the containers or pods with their volumes and create \
                          them again";
 /// The advice if no node of a system with a definition becomes leader.
 const NO_LEADER: &str = "the probe `leader` in the system's definition must succeed on one node; \

@@ -9,6 +9,7 @@
 //!   between them. It needs root or user namespaces; [`netns_ability`] reports if they are missing.
 //! * `--on docker` gives every node a container. A cut link drops packets on arrival, in the receiving container's
 //!   network namespace. It needs root and a container engine; [`DockerOptions`] can check that.
+//! * `--on kubernetes` makes pods the nodes. Helper pods inject the faults that Kubernetes does not offer itself.
 //! * `--on ssh` runs one node on each of several hosts, with an agent that starts the node and injects its faults.
 //!
 //! Processes are killed and paused with signals. Clock faults change only what a process reads; the machine's clock
@@ -23,6 +24,7 @@
 
 mod cluster_state;
 mod control;
+mod controller_pipe;
 mod earlier_runs;
 mod faults;
 mod link;
@@ -51,6 +53,8 @@ pub use platforms::docker::{
 };
 #[doc(hidden)]
 pub use platforms::docker::{ComposeRun, HELPER_COMMAND, compose_files, serve_as_helper};
+#[doc(hidden)]
+pub use platforms::kubernetes;
 pub use platforms::netns::netns_ability;
 #[doc(hidden)]
 pub use platforms::simulated::SimulatedPlatform;

@@ -11,7 +11,7 @@ use crate::node::log_lines::LogLines;
 use crate::node::{EXIT_TIMEOUT, Node};
 use crate::platform::Platform;
 use crate::worker::{self, Job};
-use cluster::internal::Reported;
+use cluster::internal::{Orchestration, Reported};
 use cluster::{
     Abilities, ClockReading, Cluster, ClusterEvent, HarnessError, ResourceUsage, SentMessage, System,
 };
@@ -291,6 +291,16 @@ impl<G: Platform> Cluster for LiveCluster<G> {
         if let Some(running) = &self.running {
             running.runtime.spawn(async move { drop(std::thread::spawn(work)) });
         }
+    }
+
+    fn place(&self) -> Option<String> {
+        self.platform.place()
+    }
+
+    fn orchestration(&self) -> Option<Orchestration> {
+        Some(Orchestration {
+            environment: self.running.as_ref()?.cluster.hosts.orchestrator()?.environment(),
+        })
     }
 
     fn spares(&self) -> Vec<NodeId> {

@@ -38,6 +38,9 @@ pub const LOG: &str = "node.log";
 /// How often the status of a node is requested. In a simulator, each request costs as much as an operation.
 const STATUS_INTERVAL: Duration = Duration::from_millis(50);
 const SIMULATED_STATUS_INTERVAL: Duration = Duration::from_millis(500);
+/// The status of a pod passes through the API server, which is slow and may be far away.
+const DISTANT_STATUS_INTERVAL: Duration = Duration::from_millis(300);
+const DISTANT_STATUS_DELAY: Duration = Duration::from_secs(1);
 /// How much of the end of a log is searched for the message of a panic.
 const TRACE_BYTES: u64 = 1 << 20;
 /// How long a container engine may take to report that a container has exited, after its process has ended. It may take as long
@@ -174,7 +177,11 @@ impl Node {
         self.start_thread(command, sender)?;
         let ended = "the thread that starts it has ended; please report this bug";
         let result = started.await.unwrap_or_else(|_| Err(io::Error::other(ended)));
-        result.map(Some).map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))
+        let is_started_here = self.hosts.orchestrator().is_none();
+        result.map(Some).map_err(|error| match is_started_here {
+            true => io::Error::new(error.kind(), format!("{program}: {error}")),
+            false => error,
+        })
     }
 
     /// Waits until no process is being started, and then blocks starts until the returned guard is dropped. Meanwhile the files
@@ -292,7 +299,8 @@ impl Node {
             // It may have crashed just before it was killed: then it is an unexpected exit. If the connection to its
             // host was lost, it ended because of the harness.
             let by_request = |end| was_killed(end) || state.terminated && exited_on_sigterm(end);
-            let expected = lost.is_some() || state.killed && ended.is_none_or(by_request);
+            let expected =
+                lost.is_some() || process.is_replaced() || state.killed && ended.is_none_or(by_request);
             let ProcessState { refuses_starts, killed, .. } = *state;
             *state = ProcessState { refuses_starts, killed, exit_status: ended, ..ProcessState::default() };
             self.hosts.set_peer_address(self.id(), None);
@@ -547,7 +555,8 @@ impl Node {
     }
 
     async fn read_status(&self, control: SocketAddr, limit: Duration) -> Option<NodeStatus> {
-        timeout(limit, self.system.status(control)).await.ok().flatten()
+        let delay = if self.hosts.orchestrator().is_some() { DISTANT_STATUS_DELAY } else { Duration::ZERO };
+        timeout(limit + delay, self.system.status(control)).await.ok().flatten()
     }
 
     /// Runs a blocking action outside of the asynchronous runtime's threads.
@@ -617,12 +626,15 @@ impl Node {
                     tracing::debug!("cannot shorten a log of {}: {error}", self.id());
                 }
             }
-            sleep(if self.hosts.simulation().is_some() {
-                SIMULATED_STATUS_INTERVAL
-            } else {
-                STATUS_INTERVAL
-            })
-            .await;
+            sleep(self.status_interval()).await;
+        }
+    }
+
+    fn status_interval(&self) -> Duration {
+        match (self.hosts.simulation(), self.hosts.orchestrator()) {
+            (Some(_), _) => SIMULATED_STATUS_INTERVAL,
+            (_, Some(_)) => DISTANT_STATUS_INTERVAL,
+            (None, None) => STATUS_INTERVAL,
         }
     }
 

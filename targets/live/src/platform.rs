@@ -6,7 +6,7 @@ use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::process;
 use cluster::{Addresses, ClockTimes, Framing, HarnessError, NodeCommand, NodeConfig, Ports, SentMessage};
-use history::internal::{CrashPoint, End, ServiceTraffic};
+use history::internal::{CrashPoint, End, Evidence, FaultResult, ServiceTraffic};
 use history::{FaultKind, NodeId, Rng, Time};
 use linux::net::internal::{Hit, Rule};
 use linux::virtual_time::internal::{PausedThread, Reached};
@@ -62,10 +62,30 @@ pub trait Platform {
         true
     }
 
-    /// Whether faults can act inside a network namespace of each node.
+    /// Checks whether faults can act inside a network namespace of each node. Elsewhere nothing proves that a socket is one of the node.
+    ///
+    /// # Errors
+    /// If not: why, and what to do about it.
     #[doc(hidden)]
-    fn has_node_namespaces(&self) -> bool {
-        self.is_local() && !self.uses_proxies()
+    fn check_node_namespaces(&self) -> Result<(), String> {
+        let has_own_networks = self.is_local() && !self.uses_proxies() || self.is_simulated();
+        let advice = "it needs a network namespace for each node on this machine: use --on netns or docker";
+        if has_own_networks { Ok(()) } else { Err(advice.to_owned()) }
+    }
+
+    /// Checks whether its hosts have an `Orchestrator` that can disrupt nodes.
+    ///
+    /// # Errors
+    /// If not: why, and what to do about it.
+    #[doc(hidden)]
+    fn check_disruptions(&self) -> Result<(), String> {
+        Err("it needs --on kubernetes".to_owned())
+    }
+
+    /// Returns where the nodes are, if the name of the target does not say that.
+    #[doc(hidden)]
+    fn place(&self) -> Option<String> {
+        None
     }
 
     /// Whether its hosts have a `Simulation`.
@@ -207,6 +227,12 @@ pub trait Hosts: Send + Sync {
         None
     }
 
+    /// Returns what starts and replaces the processes of the nodes, if that is not this program.
+    #[doc(hidden)]
+    fn orchestrator(&self) -> Option<&dyn Orchestrator> {
+        None
+    }
+
     /// Whether each node is a process of this machine with a network namespace of its own.
     fn has_own_networks(&self) -> bool {
         false
@@ -306,6 +332,38 @@ pub trait Simulation {
     fn take_reached(&self) -> Vec<Reached>;
 }
 
+/// What starts and replaces the processes of nodes by itself, on other machines. [`Hosts::spawn`] only takes such a process over.
+pub trait Orchestrator {
+    /// Returns whether a node has a process that was not taken over yet.
+    fn has_new_process(&self, node: NodeId) -> bool;
+
+    /// Returns whether a connection to the endpoint of a node would arrive. The endpoint itself accepts all. May block.
+    fn accepts_clients(&self, node: NodeId) -> bool;
+
+    /// Returns how long it may take to start a node.
+    fn patience(&self) -> Duration;
+
+    /// Returns the environment variables by which commands of the user find the cluster.
+    fn environment(&self) -> Vec<(String, String)>;
+
+    /// Disrupts these nodes, and waits until that shows.
+    fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult;
+
+    /// Ends all disruptions, and waits until the nodes are replaced. Returns the replacements, or why one is missing.
+    fn settle(&self) -> Result<Vec<Evidence>, String>;
+}
+
+/// A fault that an orchestrator offers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disruption {
+    Delete,
+    /// Deletes without waiting for the process.
+    Force,
+    Evict,
+    Rollout,
+    Scale,
+}
+
 /// What a node's host determines of the node's configuration: addresses, ports and the parent process.
 #[derive(Debug, Clone)]
 pub struct Placement {
@@ -350,6 +408,12 @@ pub trait ChildProcess {
     /// Returns why the exit status is unknown, if the connection to the node's host was lost; otherwise `None`.
     fn connection_loss(&self) -> Option<String> {
         None
+    }
+
+    /// Whether an orchestrator has ended the process in order to replace it. Such an exit is expected.
+    #[doc(hidden)]
+    fn is_replaced(&self) -> bool {
+        false
     }
 
     /// Waits until the process has exited, reaps it and returns the node's exit status.

@@ -10,27 +10,20 @@
 //! containers and control groups contain the PID and start time of the controller. So do the
 //! undo logs for existing containers (`platforms/docker/undo_log.rs`), and the processes that the command of `up` has started.
 
+pub use crate::controller_pipe::Warden;
+
+use crate::controller_pipe::await_controller;
 use crate::earlier_runs;
 use crate::platforms::docker::{self, Engine};
-use cluster::HarnessError;
 use linux::disk::{self, DiskError};
 use linux::lineage::{Lineage, Role};
 use linux::process::Process;
-use nix::sys::signal::{SigSet, Signal};
-use nix::unistd::setsid;
 use std::fs;
-use std::io::{self, PipeWriter, Read, Write, pipe};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
-/// Sent by the controller if there is nothing to clean up.
-const NOTHING_LEFT: u8 = b'.';
-/// Sent by the warden when it is ready.
-const READY: u8 = b'!';
-/// How often the warden checks whether the controller has ended, and whether something is left.
+/// How often the warden checks whether something is left.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Requests of a killed controller may still be in progress, so cleaning continues until nothing was found for this
 /// long.
@@ -41,46 +34,6 @@ const REPAIR_TIME: Duration = Duration::from_secs(4);
 const LIMIT: Duration = Duration::from_secs(10);
 /// The name of that error's file.
 const LOG: &str = "warden.log";
-
-/// A running warden: a child process that cleans up if this process is killed. It removes mounts, containers and faults that
-/// would remain.
-#[derive(Debug)]
-pub struct Warden {
-    child: Child,
-    controller_end: Option<PipeWriter>,
-}
-
-impl Warden {
-    /// Starts a warden with this command, which must call [`watch`], and waits until it is ready.
-    ///
-    /// # Errors
-    /// If it cannot be started.
-    pub fn start(mut command: Command) -> Result<Warden, HarnessError> {
-        let failed = |why: io::Error| {
-            HarnessError::new("start the warden, which cleans up if this process is killed", why)
-        };
-        let (child_stdin, controller_end) = pipe().map_err(failed)?;
-        let (mut ready, child_stdout) = pipe().map_err(failed)?;
-        // It must not keep any directory from being unmounted.
-        command.current_dir("/").stdin(child_stdin).stdout(child_stdout).stderr(Stdio::null());
-        let child = command.spawn().map_err(failed)?;
-        // This closes the command's copies of the pipe ends.
-        drop(command);
-        let warden = Warden { child, controller_end: Some(controller_end) };
-        let mut byte = [0];
-        ready.read_exact(&mut byte).map_err(|_| failed(io::Error::other("it exited before it was ready")))?;
-        Ok(warden)
-    }
-
-    /// Ends the warden without cleaning, because nothing is left to be removed.
-    pub fn stop(mut self) {
-        if let Some(mut controller_end) = self.controller_end.take() {
-            // If it has already ended, there is nothing to do.
-            let _gone = controller_end.write_all(&[NOTHING_LEFT]);
-        }
-        let _reaped = self.child.wait();
-    }
-}
 
 /// The run that a warden watches: the process to wait for, and where to look for what it leaves behind.
 #[derive(Debug, Clone)]
@@ -110,23 +63,7 @@ pub fn watch_and_repair(
     watch: &WatchedRun,
     repair: impl FnOnce(Process) -> Vec<String> + Send,
 ) -> Result<(), String> {
-    let owner = Process::of(watch.controller).ok_or("the controller process does not exist")?;
-    // A signal to the controller's terminal or process group must not end its warden.
-    let _leader_already = setsid();
-    let blocked = SigSet::from_iter([Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM, Signal::SIGQUIT]);
-    blocked.thread_block().map_err(|why| why.to_string())?;
-    // If the write fails, the controller has already ended.
-    let _controller_gone = io::stdout().write_all(&[READY]).and_then(|()| io::stdout().flush());
-    // The pipe may stay open after the end of the controller: a child of it can be frozen before it has closed its copy.
-    let (sender, report) = mpsc::channel();
-    thread::spawn(move || sender.send(reports_nothing_left(&mut io::stdin().lock())));
-    while !owner.is_gone() {
-        match report.recv_timeout(POLL_INTERVAL) {
-            Ok(true) => return Ok(()),
-            Ok(false) | Err(RecvTimeoutError::Disconnected) => sleep(POLL_INTERVAL),
-            Err(RecvTimeoutError::Timeout) => {}
-        }
-    }
+    let Some(owner) = await_controller(watch.controller)? else { return Ok(()) };
     let done = clean_up(watch, owner, repair);
     if let Err(left) = &done {
         let text = format!(
@@ -135,12 +72,6 @@ pub fn watch_and_repair(
         let _not_written = fs::write(watch.directory.join(LOG), text);
     }
     done
-}
-
-/// Waits for the controller. Returns whether it reports that nothing is left to clean up, before the pipe closes.
-fn reports_nothing_left(controller_end: &mut impl Read) -> bool {
-    let mut byte = [0];
-    matches!(controller_end.read(&mut byte), Ok(1) if byte[0] == NOTHING_LEFT)
 }
 
 /// Does everything at once, so that a command of the user that hangs delays nothing else for long.
@@ -217,20 +148,6 @@ fn mounts(directory: &Path, owner: Process) -> Result<usize, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_farewell_differs_from_a_closed_pipe() {
-        assert!(reports_nothing_left(&mut &b"."[..]));
-        assert!(!reports_nothing_left(&mut &b""[..]) && !reports_nothing_left(&mut &b"x"[..]));
-    }
-
-    #[test]
-    fn a_warden_that_does_not_start_is_an_error() {
-        let error = Warden::start(Command::new("/no/such/program")).unwrap_err().to_string();
-        assert!(error.contains("start the warden"), "{error}");
-        let error = Warden::start(Command::new("true")).unwrap_err().to_string();
-        assert!(error.contains("start the warden"), "{error}");
-    }
 
     #[test]
     fn a_controller_that_does_not_exist_is_refused() {

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 /// How long a client waits before it reports that a call was rejected. Without it, clients would send a hundred
@@ -146,6 +147,17 @@ impl Connections {
         }
         self.open.remove(&id);
         let endpoint = endpoint.ok_or(io::ErrorKind::NotConnected)?;
+
+        // A relay accepts every connection, so a call to a node that is down would get an unknown outcome.
+        if self.cluster.hosts.orchestrator().is_some() {
+            let hosts = Arc::clone(&self.cluster.hosts);
+            let accepts =
+                spawn_blocking(move || hosts.orchestrator().is_some_and(|it| it.accepts_clients(id)));
+            if !timeout_at(deadline, accepts).await?? {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+        }
+
         let client = timeout_at(deadline, self.cluster.system.connect(process, id, endpoint.0)).await??;
         self.open.insert(id, (endpoint, client));
         Ok(endpoint)

@@ -1,7 +1,7 @@
 //! What follows from a definition for each node: its role, its processes, its turn to start, and whether clients use it.
 
 use crate::description::Description;
-use crate::description::sections::{ComposeFiles, Process};
+use crate::description::sections::{Files, Process};
 use crate::own_faults::OwnFaults;
 use crate::ranges::{self, SettingRange};
 use cluster::Roles;
@@ -41,6 +41,12 @@ pub struct Application {
     /// The files that override it.
     #[doc(hidden)]
     pub compose_overrides: Vec<PathBuf>,
+    /// The manifests of Kubernetes whose workloads are the roles, if they have no processes; empty if they are deployed already.
+    #[doc(hidden)]
+    pub manifests: Option<Vec<PathBuf>>,
+    /// The Service of Kubernetes through which clients connect.
+    #[doc(hidden)]
+    pub client_service: Option<String>,
     /// What the disks keep in a power cut, unless the test selects another model.
     #[doc(hidden)]
     pub disk_model: DiskModel,
@@ -88,13 +94,19 @@ impl Placement {
 impl Application {
     /// Derives the application from the other fields of a description. Its settings may change the numbers of nodes.
     pub(crate) fn of(definition: &Description) -> Result<Application, String> {
-        let Description { processes, cluster, client, compose, home, .. } = definition;
+        let Description { processes, cluster, client, compose, manifests, home, .. } = definition;
 
-        let files = compose.as_ref().map(ComposeFiles::as_slice);
+        let files = compose.as_ref().map(Files::as_slice);
         if files.is_some_and(<[_]>::is_empty) {
             return Err("`compose` names no file".to_owned());
         }
-        let mut files = files.into_iter().flatten().map(|file| home.clone().unwrap_or_default().join(file));
+        let in_home = |file: &PathBuf| home.clone().unwrap_or_default().join(file);
+        let mut files = files.into_iter().flatten().map(in_home);
+        if client.service.is_some() && manifests.is_none() {
+            return Err(
+                "`service` in [client] names a Service of Kubernetes, so it needs `manifests`".to_owned()
+            );
+        }
 
         let placement =
             |process: &Process| Placement { role: process.role.clone(), after: process.after.clone() };
@@ -108,6 +120,8 @@ impl Application {
             swarm: definition.swarm.clone(),
             compose: files.next(),
             compose_overrides: files.collect(),
+            manifests: manifests.as_ref().map(|files| files.as_slice().iter().map(in_home).collect()),
+            client_service: client.service.clone(),
             disk_model: cluster.disk_model,
             timeouts: cluster.timeouts.clone(),
             client_roles: Vec::new(),
@@ -222,7 +236,7 @@ fn operations(definition: &Description) -> BTreeMap<String, BTreeSet<String>> {
 
 /// Returns the roles in the order of the file.
 fn roles(definition: &Description) -> Result<Roles, String> {
-    let are_services = definition.compose.is_some();
+    let are_services = definition.has_containers();
     let mut written: Vec<_> = definition.roles.iter().collect();
     written.sort_by_key(|(_, count)| count.span().start);
 

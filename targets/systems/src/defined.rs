@@ -39,6 +39,8 @@ pub struct DefinedSystem {
     driver: Arc<dyn Driver>,
     /// Whether the nodes were started by the user, without a process of this program beside them.
     external: bool,
+    /// Whether their hosts know when they are ready, so that no port has to be tried.
+    is_observed: bool,
     has_clock_faults: bool,
     nodes: Mutex<BTreeMap<NodeId, StartedNode>>,
     triggers: Vec<(MessageKind, Regex)>,
@@ -82,6 +84,7 @@ impl DefinedSystem {
         let faults = own.faults().into_keys().map(|name| (name, Arc::default())).collect();
 
         Ok(DefinedSystem {
+            is_observed: definition.has_containers(),
             definition,
             program,
             driver,
@@ -101,6 +104,13 @@ impl DefinedSystem {
         DefinedSystem { external, ..self }
     }
 
+    /// Leaves it to the hosts of external nodes to say when they are ready.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observed(self, is_observed: bool) -> DefinedSystem {
+        DefinedSystem { is_observed: self.is_observed || is_observed, ..self }
+    }
+
     /// Sets whether the nodes prepare for clock faults, which makes their waits for a time of day a little slower.
     #[doc(hidden)]
     #[must_use]
@@ -114,7 +124,7 @@ impl DefinedSystem {
         let port = &self.definition.client.port;
         let mut variables = nodes.values().map(|node| &node.variables);
         // The engine shows whether a service is ready, and not all of them have the port.
-        let is_service = self.definition.application.compose.is_some();
+        let is_service = self.is_observed;
         let is_it = |node: &&Arc<Variables>| {
             node.address(port) == Some(address) || is_service && node.node.ip == address.ip()
         };

@@ -107,8 +107,8 @@ impl Description {
     /// Returns the variables of all nodes that the node with this configuration can reach, and its own, in the order of their
     /// numbers. Not all of them have to be members.
     pub(crate) fn reachable_nodes(&self, config: &NodeConfig) -> Vec<NodeVariables> {
-        // Services of a Compose file have loopback addresses of their own, if they have any.
-        let is_shared = |ip: IpAddr| ip.is_loopback() && self.compose.is_none();
+        // Containers behind a helper have loopback addresses of their own, and no parent on this machine.
+        let is_shared = |ip: IpAddr| ip == Ipv4Addr::LOCALHOST || ip.is_loopback() && config.parent != 0;
         let address = |id: u16, ip: IpAddr| if is_shared(ip) { loopback(config.parent, id) } else { ip };
         let node = |id: u16, ip: IpAddr| self.variables_of_node(NodeId(id), address(id, ip));
 

@@ -71,6 +71,11 @@ pub trait Backend {
         Ok(SPARES)
     }
 
+    /// Returns where its runs are, if its name does not say that.
+    fn place(&self) -> Option<String> {
+        None
+    }
+
     // Its options in recorded runs.
 
     /// Adds the options that differ from their defaults to a command line, except secrets.

@@ -8,6 +8,8 @@ use cluster::HarnessError;
 pub enum Form {
     /// The services of a Compose file.
     Compose,
+    /// The workloads of manifests for Kubernetes.
+    Manifests,
     /// Programs that speak Maelstrom's protocol on their standard input and output.
     Maelstrom,
     /// A protocol that a program in Rust supplies, for which there is no executable.
@@ -30,6 +32,9 @@ impl Form {
         let why = match self {
             Form::Compose => {
                 "it needs --on docker; for other targets, describe its services as [[process]] (docs/reference/roles.md)"
+            }
+            Form::Manifests => {
+                "the system runs in pods: add --on kubernetes, which uses the current context of kubectl"
             }
             Form::Maelstrom => "a program that speaks Maelstrom's protocol runs with --on sim or --on local",
             Form::OwnProtocol => "a protocol of your own runs only in the simulator",

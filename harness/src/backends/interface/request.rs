@@ -124,6 +124,8 @@ impl Request<'_> {
             Some(Form::Maelstrom)
         } else if definition.application().compose.is_some() {
             Some(Form::Compose)
+        } else if definition.application().manifests.is_some() {
+            Some(Form::Manifests)
         } else {
             definition.uses_systemd().then_some(Form::Systemd)
         }

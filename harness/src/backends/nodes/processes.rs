@@ -15,6 +15,8 @@ pub enum StartedBy {
     Tribunal,
     /// The user's own containers or services.
     Container,
+    /// Kubernetes, which also says when they are ready.
+    Orchestrator,
 }
 
 /// Returns the cluster of a request. `program` is the program `tribunal`. `create` gets the system, the number of nodes, their
@@ -53,7 +55,8 @@ fn system(
     let inner: Arc<dyn System> = match &request.system {
         SystemSpec::Defined(definition) => Arc::new(
             DefinedSystem::described(Arc::clone(definition), program, &request.run)?
-                .external(started_by == StartedBy::Container)
+                .external(started_by != StartedBy::Tribunal)
+                .observed(started_by == StartedBy::Orchestrator)
                 .expecting_clock_faults(request.clock_faults),
         ),
         SystemSpec::Protocol(info) => Arc::new(

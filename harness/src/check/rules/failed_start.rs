@@ -8,7 +8,7 @@ use systems::internal::Description;
 
 /// How long the supervisor of a node may take to exit after one of its processes.
 const EXIT_DELAY: Duration = Duration::from_millis(400);
-/// How long a service of a Compose file may be down while its restart policy starts it again.
+/// How long a service of a Compose file or a pod may be down while its restart policy starts it again.
 const RESTART: Duration = Duration::from_secs(30);
 /// The number of lines that are shown of the log.
 const LINES: usize = 8;
@@ -31,11 +31,12 @@ pub fn check(definition: &Description, cluster: &dyn Cluster, run: &Path) -> Res
     }
 
     let (application, begin) = (definition.application(), Instant::now());
+    let is_restarted = application.compose.is_some() || cluster.orchestration().is_some();
     let node = loop {
         let serving = cluster.serving();
         match cluster.nodes().into_iter().find(|node| !serving.contains(node)) {
             None => return Ok(()),
-            Some(_) if application.compose.is_some() && begin.elapsed() < RESTART => sleep(EXIT_DELAY),
+            Some(_) if is_restarted && begin.elapsed() < RESTART => sleep(EXIT_DELAY),
             Some(node) => break node,
         }
     };

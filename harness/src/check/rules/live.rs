@@ -13,7 +13,7 @@ use crate::check::fault_results::fault_attempts;
 use crate::spec::rules::{Check, Method, When, client_variables};
 use checkers::Report;
 use cluster::{Cluster, HarnessError};
-use history::{Event, History, Time};
+use history::{Event, FaultKind, History, Time};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -97,9 +97,14 @@ impl LiveChecks {
         failed_start::check(definition, cluster, &directory)?;
 
         let is_of_helper = |(_, ip): &(_, IpAddr)| ip.is_loopback() || ip.is_multicast();
-        let is_relayed =
-            definition.application().compose.is_some() && cluster.addresses().iter().any(is_of_helper);
+        let orchestration = cluster.orchestration();
+        let is_relayed = orchestration.is_some()
+            || definition.has_containers() && cluster.addresses().iter().any(is_of_helper);
+        let environment = orchestration.unwrap_or_default().environment;
+
         for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
+            let check = &mut check.clone();
+            check.environment.clone_from(&environment);
             if let Method::Replicas(_) = check.method {
                 all.replicas.push(ReplicaCheck::start(check, (definition, &directory), cluster, stop)?);
                 continue;
@@ -242,14 +247,20 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
     let addresses = cluster.addresses();
     let share_loopback = addresses.len() > 1 && addresses.iter().any(|(_, ip)| ip.is_loopback());
     let is_shared = share_loopback || history.ops().len() > 0;
-    if let Some(why) = suite::missed_the_faults(passes, &fault_attempts(history), &cluster.nodes(), is_shared)
-    {
+
+    // An orchestrator starts a killed node before the repair, so a suite may well have reached it.
+    let mut faults = fault_attempts(history);
+    let kills = faults.iter_mut().filter(|fault| fault.kind == FaultKind::Kill);
+    kills.filter(|_| cluster.orchestration().is_some()).for_each(|kill| kill.victims.clear());
+    if let Some(why) = suite::missed_the_faults(passes, &faults, &cluster.nodes(), is_shared) {
         return undecided(check, &why);
     }
 
     let all = |answer| passes.iter().all(|pass| pass.answer == answer);
     let limit = if all(Answer::None) {
         "; no node has answered it"
+    } else if cluster.orchestration().is_some() {
+        "; whether it reached the pods is not observed"
     } else if all(Answer::Unobserved) {
         "; whether it reached the nodes can be observed only as root on their machine, or with --on netns"
     } else if is_shared {

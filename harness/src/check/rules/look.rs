@@ -144,6 +144,7 @@ pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> 
         _ => command::prepare(&variables.render_check(&check.command, history)?, &variables.home)?,
     };
     command.envs(environment(variables).into_iter().filter(|_| check.is_live()));
+    command.envs(check.environment.iter().cloned());
     Ok(command)
 }
 

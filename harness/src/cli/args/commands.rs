@@ -57,7 +57,7 @@ pub enum Command {
         output: Output,
     },
     /// Write an example of a system with its definition and its client, to replace by your own
-    #[command(mut_arg("directory", optional_with_compose))]
+    #[command(mut_arg("directory", optional_with_source))]
     Init {
         #[command(flatten)]
         args: InitArgs,
@@ -212,12 +212,10 @@ impl Command {
     }
 }
 
-fn optional_with_compose(directory: Arg) -> Arg {
-    directory.required(false).required_unless_present("compose").default_value_if(
-        "compose",
-        ArgPredicate::IsPresent,
-        ".",
-    )
+fn optional_with_source(directory: Arg) -> Arg {
+    const SOURCES: [&str; 3] = ["compose", "manifests", "namespace"];
+    let here = SOURCES.map(|source| (source, ArgPredicate::IsPresent, "."));
+    directory.required(false).required_unless_present_any(SOURCES).default_value_ifs(here)
 }
 
 /// Returns the whole command line of the program.

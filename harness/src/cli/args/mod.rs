@@ -239,6 +239,18 @@ pub(crate) struct MoreInitArgs {
     /// Write a definition for this Compose file instead of an example; DIR is . by default
     #[arg(long, value_name = "FILE", conflicts_with = "example")]
     pub compose: Option<PathBuf>,
+    /// Write a definition for this file or directory of manifests for Kubernetes; can be repeated; DIR is . by default
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["example", "compose"])]
+    pub manifests: Vec<PathBuf>,
+    /// Write a definition for the pods that run in this namespace of Kubernetes; DIR is . by default
+    #[arg(long, value_name = "NAME", value_parser = targets::namespace, conflicts_with_all = ["example", "compose", "manifests"])]
+    pub namespace: Option<String>,
+    /// Labels of the pods in --namespace that become nodes, such as app=shop [default: all pods]
+    #[arg(long, value_name = "LABELS", requires = "namespace")]
+    pub selector: Option<String>,
+    /// Context of kubectl for --namespace [default: the current one]
+    #[arg(long, value_name = "NAME", requires = "namespace")]
+    pub kube_context: Option<String>,
 }
 
 /// Arguments of `tribunal show`.

@@ -1,10 +1,10 @@
 //! The names and the options of all targets, and the [`Target`] that they describe.
 
 use super::{REMOTE_DIR, SSH_PASSWORD_VARIABLE, STATIC_BINARY_VARIABLE};
-use crate::backends::ssh;
-use crate::spec::{EngineOptions, HostOptions, Secret, SimOptions, Target, VmOptions};
+use crate::backends::{kubernetes, ssh};
+use crate::spec::{EngineOptions, HostOptions, KubernetesOptions, Secret, SimOptions, Target, VmOptions};
 use clap::ValueEnum;
-use clap::builder::{OsStringValueParser, StringValueParser, TypedValueParser};
+use clap::builder::{NonEmptyStringValueParser, OsStringValueParser, StringValueParser, TypedValueParser};
 use cluster::HarnessError;
 use std::env;
 use std::path::PathBuf;
@@ -26,6 +26,8 @@ pub enum TargetName {
     Docker,
     /// Processes on your hosts (--hosts)
     Ssh,
+    /// Pods of a Kubernetes cluster, through kubectl
+    Kubernetes,
 }
 
 impl TargetName {
@@ -68,12 +70,14 @@ pub struct InfrastructureArgs {
     pub engine: EngineArgs,
     #[command(flatten)]
     pub ssh: SshArgs,
+    #[command(flatten)]
+    pub pods: PodArgs,
 }
 
 impl InfrastructureArgs {
     /// Returns these options, and the defaults of any others.
     pub fn new(engine: EngineArgs, ssh: SshArgs) -> InfrastructureArgs {
-        InfrastructureArgs { engine, ssh }
+        InfrastructureArgs { engine, ssh, pods: PodArgs::default() }
     }
 }
 
@@ -84,6 +88,8 @@ pub struct ExaminedArgs {
     pub ssh: SshArgs,
     #[command(flatten)]
     pub engine: EngineArgs,
+    #[command(flatten)]
+    pub pods: PodArgs,
     /// Examine only this target
     #[arg(long, value_enum, value_name = "TARGET")]
     pub on: Option<TargetName>,
@@ -94,10 +100,10 @@ pub struct ExaminedArgs {
 
 impl ExaminedArgs {
     pub fn options(&self) -> TargetOptions {
-        let ExaminedArgs { ssh, engine, kernel, on: _ } = self.clone();
+        let ExaminedArgs { ssh, engine, pods, kernel, on: _ } = self.clone();
         TargetOptions {
             machine: MachineArgs { kernel, ..MachineArgs::default() },
-            infrastructure: InfrastructureArgs { engine, ssh },
+            infrastructure: InfrastructureArgs { engine, ssh, pods },
         }
     }
 }
@@ -163,6 +169,53 @@ pub struct SshArgs {
     /// Directory for Tribunal's files on each host, as an absolute path
     #[arg(long, default_value = REMOTE_DIR, value_name = "DIR", help_heading = "SSH")]
     pub remote_dir: String,
+}
+
+/// Options for nodes in pods (`--on kubernetes`).
+#[derive(Debug, Clone, Default, PartialEq, clap::Args)]
+pub struct PodArgs {
+    /// Context of kubectl for --on kubernetes [default: the current one]
+    #[arg(long, value_name = "NAME", help_heading = "Kubernetes")]
+    pub kube_context: Option<String>,
+    /// Apply this file or directory of manifests in a new namespace, instead of those that the definition names; can be repeated
+    /// (see docs/guides/pods.md)
+    #[arg(long, value_name = "PATH", help_heading = "Kubernetes")]
+    pub manifests: Vec<PathBuf>,
+    /// Test the pods that run in this namespace already. They get faults, and may be deleted
+    #[arg(long, value_name = "NAME", value_parser = namespace, help_heading = "Kubernetes")]
+    pub namespace: Option<String>,
+    /// Labels of the pods to test in --namespace, such as app=etcd [default: the workloads that the roles name]
+    #[arg(long, value_name = "LABELS", value_parser = NonEmptyStringValueParser::new(), help_heading = "Kubernetes")]
+    pub selector: Option<String>,
+    /// Image with this version of Tribunal that the cluster can pull [default: tribunal:VERSION]
+    #[arg(long, value_name = "NAME", env = kubernetes::IMAGE_VARIABLE, help_heading = "Kubernetes")]
+    pub tribunal_image: Option<String>,
+    /// Create no privileged helper pods; only the fault `pod` is possible then
+    #[arg(long, help_heading = "Kubernetes")]
+    pub unprivileged: bool,
+}
+
+/// Refuses what is no name of a namespace. An empty one, as from an unset variable, would stand for the default of kubectl.
+pub(super) fn namespace(name: &str) -> Result<String, String> {
+    let is_label =
+        !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    is_label
+        .then(|| name.to_owned())
+        .ok_or_else(|| "a namespace consists of small letters, digits and hyphens".to_owned())
+}
+
+impl PodArgs {
+    pub(crate) fn options(&self) -> KubernetesOptions {
+        let PodArgs {
+            kube_context: context,
+            manifests,
+            namespace,
+            selector,
+            tribunal_image: image,
+            unprivileged,
+        } = self.clone();
+        KubernetesOptions { context, namespace, selector, manifests, image, unprivileged }
+    }
 }
 
 /// Makes the path of a command absolute, because other processes that clean up run it in other directories. A name without
@@ -235,7 +288,7 @@ impl TargetOptions {
     /// Returns a target with those of the options that apply to it.
     pub fn target(&self, name: TargetName) -> Target {
         let MachineArgs { ref kernel, snapshot_every, black_box } = self.machine;
-        let InfrastructureArgs { engine, ssh } = &self.infrastructure;
+        let InfrastructureArgs { engine, ssh, pods } = &self.infrastructure;
 
         match name {
             TargetName::Auto => Target::Auto,
@@ -245,26 +298,28 @@ impl TargetOptions {
             TargetName::Vm => Target::Vm(VmOptions { kernel: kernel.clone(), engine: engine.options() }),
             TargetName::Docker => Target::Docker(engine.options()),
             TargetName::Ssh => Target::Ssh(ssh.options(engine.static_binary.clone())),
+            TargetName::Kubernetes => Target::Kubernetes(pods.options()),
         }
     }
 
-    /// Returns whether there is an option that names the hosts, the containers or the engine of a target.
+    /// Returns whether there is an option that names the hosts, the containers, the engine or the cluster of a target.
     pub fn point_to(&self, name: TargetName) -> bool {
-        let InfrastructureArgs { engine, ssh } = &self.infrastructure;
+        let InfrastructureArgs { engine, ssh, pods } = &self.infrastructure;
         match name {
             TargetName::Ssh => ssh.hosts.is_some(),
             TargetName::Docker => {
                 !engine.containers.is_empty() || engine.compose.is_some() || engine.docker_command != "docker"
             }
+            TargetName::Kubernetes => pods.kube_context.is_some() || pods.namespace.is_some(),
             _ => false,
         }
     }
 
-    /// Returns the targets that can be examined or cleaned with these options. Hosts are contacted only if they are named.
+    /// Returns the targets that can be examined or cleaned with these options. Hosts and clusters are contacted only if they are named.
     pub fn reachable(&self) -> Vec<TargetName> {
         let is_reachable = |name: &TargetName| match name {
             TargetName::Auto => false,
-            TargetName::Ssh => self.point_to(*name),
+            TargetName::Ssh | TargetName::Kubernetes => self.point_to(*name),
             _ => true,
         };
         TargetName::value_variants().iter().copied().filter(is_reachable).collect()
@@ -283,7 +338,7 @@ impl TargetOptions {
     /// Returns the options that apply to none of the `targets`. Values from environment variables do not count, since they are set
     /// for all runs.
     pub fn misplaced(&self, targets: &[TargetName]) -> Vec<MisplacedOption> {
-        use TargetName::{Docker, Ssh, Vm};
+        use TargetName::{Docker, Kubernetes, Ssh, Vm};
 
         // Destructured completely, so that the compiler reports a missing option.
         let SshArgs {
@@ -301,6 +356,10 @@ impl TargetOptions {
         // A needless program does no harm: see `warn_without_effect`.
         let EngineArgs { docker_command, static_binary: _, containers, compose, image } =
             &self.infrastructure.engine;
+        let PodArgs { kube_context, manifests, namespace, selector, tribunal_image, unprivileged } =
+            &self.infrastructure.pods;
+        let types_image =
+            tribunal_image.is_some() && *tribunal_image != env::var(kubernetes::IMAGE_VARIABLE).ok();
 
         // Virtual machines can have the files of an image.
         let unpacks_image = image.is_some() && targets.contains(&Vm);
@@ -320,6 +379,12 @@ impl TargetOptions {
             (docker_command != "docker" && !unpacks_image, "--docker-command", Docker, true),
             (image.is_some() && !unpacks_image, "--image", Docker, false),
             (self.machine.kernel.is_some(), "--kernel", Vm, false),
+            (kube_context.is_some(), "--kube-context", Kubernetes, false),
+            (!manifests.is_empty(), "--manifests", Kubernetes, false),
+            (namespace.is_some(), "--namespace", Kubernetes, false),
+            (selector.is_some(), "--selector", Kubernetes, false),
+            (types_image, "--tribunal-image", Kubernetes, false),
+            (*unprivileged, "--unprivileged", Kubernetes, false),
         ];
 
         let misplaced =

@@ -27,7 +27,7 @@ use workloads::KeyDistribution;
   tribunal test raft --on sim --swarm
       each seed injects a different mix of faults")]
 pub struct TestArgs {
-    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, or a Compose file
+    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or manifests of Kubernetes
     pub system: String,
     /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol, to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]

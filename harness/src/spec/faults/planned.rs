@@ -2,7 +2,8 @@
 
 use super::requested::{RequestedFaults, faults_of_scenario, with_hint};
 use super::tolerated::{
-    crash_loops, documented_faults, is_application, is_default, left_out, obstacle, tolerated_faults,
+    crash_loops, documented_faults, is_application, is_default, left_out, obstacle, replaces_pods,
+    tolerated_faults,
 };
 use super::{check_leader, registry};
 use crate::spec::TestSpec;
@@ -155,7 +156,8 @@ impl FaultPlanner<'_> {
                 let mut faults = possible(tolerated_faults(system, support)?);
                 let is_application = is_application(system);
                 faults.retain(|fault| {
-                    is_default(&fault.intent.kind) || is_application && fault.intent.kind.basic().is_none()
+                    let kind = &fault.intent.kind;
+                    is_default(kind) || replaces_pods(kind) || is_application && kind.basic().is_none()
                 });
                 let sparse = self.lacks_replicas();
                 let order = Order { sparse, paced: sparse && is_application, ..Order::default() };

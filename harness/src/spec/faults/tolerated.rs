@@ -68,7 +68,31 @@ pub(super) fn documented_faults(
     let further = further.transpose().map_err(failed)?.map(|further| further.or_all(&[]).to_vec());
     let supported =
         further.into_iter().flatten().filter(|request| support.check(&request.intent.kind).is_ok());
-    around_timeouts(system, selection.or_all(&all).iter().cloned().chain(supported))
+    let documented = Vec::from_iter(selection.or_all(&all).iter().cloned().chain(supported));
+    let replacements = replacements(&documented, system, support);
+    around_timeouts(system, documented.into_iter().chain(replacements))
+}
+
+/// Returns whether a kind is that of the faults that Kubernetes offers.
+pub(super) fn replaces_pods(kind: &Kind) -> bool {
+    *kind == Kind::built_in("pod")
+}
+
+/// Returns a fault of pods for each kill of a system that does not name such faults itself. To Kubernetes they are routine.
+fn replacements(documented: &[Request], system: &SystemSpec, support: &FaultSupport) -> Vec<Request> {
+    let pod = Kind::built_in("pod");
+    if support.check(&pod).is_err() || documented.iter().any(|fault| replaces_pods(&fault.intent.kind)) {
+        return Vec::new();
+    }
+
+    // `all` stands only for the supported faults, and without privileges no kill is among them.
+    if system.survives().split(',').any(|fault| fault.trim() == "all") {
+        return vec![Request::any(describe(&pod))];
+    }
+    let kills = documented
+        .iter()
+        .filter(|fault| fault.intent.kind == FaultKind::Kill && fault.intent.variant.is_none());
+    kills.map(|kill| Intent { of: kill.intent.of.clone(), ..Intent::new(describe(&pod)) }.into()).collect()
 }
 
 /// Makes partitions, pauses and late replies last from a little less to a little more than the timeouts of a system, if it names any.

@@ -54,6 +54,8 @@ pub struct NamespaceFaults(Mutex<State>);
 
 #[derive(Default)]
 struct State {
+    /// The address of the clients, if that is not the one from which this thread reaches the nodes.
+    clients: Option<IpAddr>,
     filters: BTreeMap<NodeId, ClientFilter>,
     /// The packets that earlier filters have dropped.
     dropped: BTreeMap<NodeId, [u64; 2]>,
@@ -67,6 +69,9 @@ impl NamespaceFaults {
     /// # Errors
     /// If the kernel refuses, or a node has no namespace of its own.
     pub fn execute(&self, request: NamespaceRequest, open: OpenNetwork<'_>) -> Result<Value, Box<dyn Error>> {
+        let clients = self.state().clients;
+        let view = |network: &Namespace| view(network, clients);
+
         Ok(match request {
             NamespaceRequest::View(node) => json!(open(node)?.as_ref().map(view).transpose()?),
             NamespaceRequest::Reset { node, peers, ports, spared } => {
@@ -133,6 +138,11 @@ impl NamespaceFaults {
         })
     }
 
+    /// Makes faults of clients concern the connections from this address.
+    pub fn expect_clients_from(&self, address: IpAddr) {
+        self.state().clients = Some(address);
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -153,13 +163,15 @@ impl State {
     }
 }
 
-fn view(network: &Namespace) -> Result<NetworkView, Box<dyn Error>> {
-    let source = |to: &IpAddr| {
+fn view(network: &Namespace, clients: Option<IpAddr>) -> Result<NetworkView, Box<dyn Error>> {
+    let own_source = |to: &IpAddr| {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
         // This sends nothing.
         socket.connect((*to, 9)).ok()?;
-        if let IpAddr::V4(address) = socket.local_addr().ok()?.ip() { Some(address) } else { None }
+        Some(socket.local_addr().ok()?.ip())
     };
+    let source =
+        |to| if let IpAddr::V4(address) = clients.or_else(|| own_source(to))? { Some(address) } else { None };
     let addresses = network.inside(local_addresses)??;
 
     // Cuts of the clients' links need no ports, and work on kernels that cannot list sockets.

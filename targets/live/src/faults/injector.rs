@@ -6,6 +6,7 @@ use super::data_corruption::DataCorruption;
 use super::disks::LossyDisks;
 use super::lasting::LastingFaults;
 use super::own::OwnFaults;
+use super::pods::Turns;
 use super::resource_limits::ResourceLimits;
 use crate::cluster_state::ClusterState;
 use cluster::HarnessError;
@@ -36,6 +37,8 @@ pub struct Injector {
     pub crash_points: CrashPoints,
     /// The faults of the user that are not repaired yet.
     pub own_faults: Mutex<OwnFaults>,
+    /// The order of the faults of pods.
+    pub pod_turns: Turns,
     /// Held from SIGSTOP or SIGCONT until the kernel shows its effect, so that the opposite signal cannot undo it before.
     pub pausing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -55,6 +58,7 @@ impl Injector {
             pending: AtomicUsize::new(0),
             crash_points: CrashPoints::default(),
             own_faults: Mutex::default(),
+            pod_turns: Turns::default(),
             pausing: Arc::default(),
         }
     }

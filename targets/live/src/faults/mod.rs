@@ -17,6 +17,7 @@ mod members;
 mod names;
 mod namespaces;
 pub(crate) mod own;
+mod pods;
 pub mod processes;
 mod requests;
 pub(crate) mod resource_limits;
@@ -27,6 +28,7 @@ mod thread_pauses;
 
 pub use injector::Injector;
 
+use crate::node::ProcessState;
 use crate::platform::Platform;
 use cluster::internal::Reported;
 use history::internal::{Evidence, Fault, FaultResult, Kind, OpenFault};
@@ -55,7 +57,7 @@ pub struct Mechanism {
 
 /// The mechanism for each such kind.
 pub const MECHANISMS: &[Mechanism] =
-    &[connections::CONNECTIONS, requests::REQUESTS, names::NAMES, thread_pauses::PAUSES];
+    &[connections::CONNECTIONS, requests::REQUESTS, names::NAMES, thread_pauses::PAUSES, pods::PODS];
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.
@@ -116,7 +118,12 @@ async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResul
         FaultKind::Partition => links::repair_cuts(injector),
         FaultKind::Packets => links::repair_impairments(injector),
         FaultKind::Kill | FaultKind::Crash => {
-            match &injector.cluster.members_where(|state| state.killed || state.start_failed)[..] {
+            // An orchestrator may have started a killed node that is not ready yet.
+            let is_orchestrated = injector.cluster.hosts.orchestrator().is_some();
+            let is_down = |state: &ProcessState| {
+                state.killed || state.start_failed || is_orchestrated && state.serving.is_none()
+            };
+            match &injector.cluster.members_where(is_down)[..] {
                 [] => nothing_to_do("no node was down because of a fault"),
                 killed => processes::start(injector, killed).await,
             }
@@ -137,7 +144,9 @@ async fn repair_basic(injector: &Arc<Injector>, kind: FaultKind) -> PendingResul
 /// what could not be repaired.
 pub async fn repair_all(injector: &Arc<Injector>) -> Vec<String> {
     let mut left = Vec::new();
-    for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock, FaultKind::Kill] {
+    // An orchestrator starts killed nodes also without the run.
+    let kill = injector.cluster.hosts.orchestrator().is_none().then_some(FaultKind::Kill);
+    for kind in [FaultKind::Pressure, FaultKind::Pause, FaultKind::Clock].into_iter().chain(kill) {
         match repair_basic(injector, kind).await.await {
             FaultResult::Doubtful(why) => left.push(why),
             FaultResult::Installed(_) | FaultResult::Skipped(_) => {}

@@ -111,6 +111,12 @@ async fn inject(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Resul
 
 /// Stops these nodes, and starts them as the fault says.
 async fn restart(injector: &Arc<Injector>, name: &str, nodes: &[NodeId]) -> Result<Vec<Evidence>, String> {
+    if injector.cluster.hosts.orchestrator().is_some() {
+        return Err(
+            "pods get their settings from their manifests: use pod:rollout to restart them".to_owned()
+        );
+    }
+
     let healthy = injector.cluster.members_where(|state: &ProcessState| state.runs() && !state.paused);
     // Otherwise this would end another fault.
     if let Some(node) = nodes.iter().find(|node| !healthy.contains(node)) {

@@ -2,7 +2,7 @@
 //! exit or state of the process.
 
 use super::client_links::AllLinks;
-use super::{Injector, PendingResult, at_once, clocks, conclusion, notes, resource_limits, silence};
+use super::{Injector, PendingResult, at_once, clocks, conclusion, notes, pods, resource_limits, silence};
 use crate::cluster_state::ClusterState;
 use crate::node::{EXIT_TIMEOUT, Node, NodeProcess, exited_on_sigterm, was_killed};
 use history::internal::{Evidence, FaultResult};
@@ -97,6 +97,13 @@ fn exit(node: &Node, process: &NodeProcess, end: ExitStatus, text: String) -> Ev
 /// Starts those of these nodes that are down, and applies their clock faults and resource limits again. The result is known
 /// when they serve clients. It is doubtful if that takes too long, but clients use such a node as soon as it is ready.
 pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
+    match injector.cluster.hosts.orchestrator() {
+        Some(_) => pods::await_start(injector, nodes),
+        None => start_processes(injector, nodes).await,
+    }
+}
+
+async fn start_processes(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
     let (mut started, mut doubts, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
     for node in nodes.iter().filter_map(|id| injector.cluster.nodes.get(id)) {
         skipped.extend(silence::end(&injector.cluster, node).await);
@@ -157,18 +164,34 @@ pub async fn start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult 
     })
 }
 
-/// Takes the place of the restart policies of containers, which would also end kills. It runs until it is cancelled.
+/// Takes the place of the restart policies of containers, which would also end kills, and takes over the processes that an
+/// orchestrator has started. It runs until it is cancelled.
 pub async fn restart_exited(injector: Arc<Injector>) {
-    while injector.cluster.hosts.are_external() {
+    let hosts = &injector.cluster.hosts;
+    while hosts.are_external() {
         sleep(RESTART_DELAY).await;
+
         for (id, node) in &injector.cluster.nodes {
-            let has_failed = node.state(|state| {
-                let has_failed =
-                    state.exit_status.map(|end| !end.success()).or(state.start_failed.then_some(true));
-                has_failed.filter(|_| !state.killed)
+            let (has_failed, is_killed) = node.state(|state| {
+                (
+                    state.exit_status.map(|end| !end.success()).or(state.start_failed.then_some(true)),
+                    state.killed,
+                )
             });
-            if has_failed.is_some_and(|has_failed| injector.cluster.hosts.restarts(*id, has_failed)) {
-                tokio::spawn(start(&injector, &[*id]).await);
+            let is_due = has_failed.is_some_and(|has_failed| match hosts.orchestrator() {
+                Some(orchestrator) => orchestrator.has_new_process(*id),
+                None => !is_killed && hosts.restarts(*id, has_failed),
+            });
+            if !is_due {
+                continue;
+            }
+
+            let started = start_processes(&injector, &[*id]).await;
+            // No other fault reports that an orchestrator's process stays out of the run.
+            if hosts.orchestrator().is_none() || !node.state(|state| state.start_failed) {
+                tokio::spawn(started);
+            } else if let FaultResult::Doubtful(why) = started.await {
+                tracing::warn!("{why}");
             }
         }
     }

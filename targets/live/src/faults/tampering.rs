@@ -14,10 +14,7 @@ use std::sync::LazyLock;
 
 /// Checks that a platform can have such faults.
 pub fn check(platform: &dyn Platform) -> Result<(), String> {
-    // Elsewhere nothing proves that a socket is one of the node.
-    let has_own_networks = platform.has_node_namespaces() || platform.is_simulated();
-    let advice = "it needs a network namespace for each node on this machine: use --on netns or docker";
-    if has_own_networks { Ok(()) } else { Err(advice.to_owned()) }
+    platform.check_node_namespaces()
 }
 
 /// Checks that the kernel can pass packets to this process, if the nodes run on it.

@@ -1,7 +1,9 @@
 //! The platforms that nodes run on, one folder each. They implement the traits of [`crate::platform`], and the rest of the crate
-//! knows them only by those.
+//! knows them only by those. `containers/` is what `docker/` and `kubernetes/` share.
 
+mod containers;
 pub(crate) mod docker;
+pub mod kubernetes;
 pub(crate) mod local;
 pub(crate) mod netns;
 pub(crate) mod simulated;

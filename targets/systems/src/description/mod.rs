@@ -18,7 +18,7 @@ use crate::ranges::SettingRange;
 use crate::typed;
 use history::NodeId;
 use sections::{
-    CheckSection, ClientDefinition, ClusterDefinition, ComposeFiles, Guarantees, MembersDefinition, Process,
+    CheckSection, ClientDefinition, ClusterDefinition, Files, Guarantees, MembersDefinition, Process,
     WorkloadSection,
 };
 use serde::Deserialize;
@@ -64,7 +64,9 @@ pub struct Description {
     #[serde(default)]
     pub(crate) roles: BTreeMap<String, Spanned<typed::Whole<u16>>>,
     /// The Compose files whose services are the roles.
-    pub(crate) compose: Option<ComposeFiles>,
+    pub(crate) compose: Option<Files>,
+    /// The manifests of Kubernetes whose workloads are the roles; an empty list if they are deployed already.
+    pub(crate) manifests: Option<Files>,
     /// The workloads of the user, by name.
     #[serde(default)]
     pub(crate) workloads: BTreeMap<String, WorkloadSection>,
@@ -115,6 +117,11 @@ impl Description {
     /// Returns whether the text has a section `[guarantees]`. If not, the tolerated faults are only a default.
     pub fn has_guarantees(&self) -> bool {
         self.written.contains("guarantees")
+    }
+
+    /// Returns whether its roles are services of a Compose file or workloads of Kubernetes, whose processes it does not describe.
+    pub fn has_containers(&self) -> bool {
+        self.compose.is_some() || self.manifests.is_some()
     }
 
     /// Returns the processes that a node runs.

@@ -14,7 +14,7 @@ use toml::de::{DeTable, DeValue, Deserializer};
 /// The faults of an application without `[guarantees]`.
 const USUAL_FAULTS: [&str; 4] = ["partition", "kill", "pause", "packets"];
 
-/// The name that the port for clients gets in a service of a Compose file.
+/// The name that the port for clients gets in a service of a Compose file, or in a pod.
 const SERVICE_PORT: &str = "client";
 
 impl Description {
@@ -55,7 +55,7 @@ impl Description {
     pub(crate) fn unchecked(text: &str) -> Result<Description, String> {
         let mut description = deserialize(text)?;
 
-        if description.compose.is_some() {
+        if description.has_containers() {
             description.add_services()?;
         }
         description.add_shipped_processes()?;
@@ -76,12 +76,19 @@ impl Description {
         Ok(description)
     }
 
-    /// Adds a process for each service of the Compose file. It is never started, and only has the port for clients.
+    /// Adds a process for each service of the Compose file, or each workload. It is never started, and only has the port for clients.
     fn add_services(&mut self) -> Result<(), String> {
+        let (key, roles, role) = match (&self.compose, &self.manifests) {
+            (Some(_), Some(_)) => {
+                return Err("`compose` excludes `manifests`; write a definition for each".to_owned());
+            }
+            (Some(_), None) => ("compose", "services", "a service"),
+            (None, _) => ("manifests", "StatefulSets and Deployments", "a StatefulSet or Deployment"),
+        };
         if self.roles.is_empty() || !self.processes.is_empty() || self.image.is_some() {
-            let how = "`tribunal init --compose FILE` writes such a definition";
+            let how = format!("`tribunal init --{key} FILE` writes such a definition");
             return Err(format!(
-                "`compose` needs [roles] with its services, and excludes [[process]] and `image`; {how}"
+                "`{key}` needs [roles] with its {roles}, and excludes [[process]] and `image`; {how}"
             ));
         }
 
@@ -89,8 +96,9 @@ impl Description {
         let number = std::mem::replace(&mut self.client.port, SERVICE_PORT.to_owned()).parse::<u16>();
         let endpoint = self.client.role.as_ref().zip(number.ok());
         if self.written.contains("client") && endpoint.is_none() {
-            let missing = "with `compose`, [client] needs `role`, a service, and `port`, the number of its port in the container";
-            return Err(missing.to_owned());
+            return Err(format!(
+                "with `{key}`, [client] needs `role`, {role}, and `port`, the number of its port in the container"
+            ));
         }
 
         let service = |role: &String| {
@@ -98,7 +106,7 @@ impl Description {
             Process {
                 name: role.clone(),
                 role: Some(role.clone()),
-                start: vec!["compose".to_owned()],
+                start: vec![key.to_owned()],
                 ports: BTreeMap::from_iter(port.map(|(_, number)| (SERVICE_PORT.to_owned(), number))),
                 ..Process::default()
             }

@@ -170,6 +170,8 @@ pub struct ClientDefinition {
     pub port: String,
     /// The role to which clients connect; `None` for all roles with the port.
     pub(crate) role: Option<String>,
+    /// The Service of Kubernetes through which clients connect; `None` if they connect to the nodes.
+    pub(crate) service: Option<String>,
     /// How clients choose a node for an operation.
     #[serde(default, deserialize_with = "typed::variant")]
     pub(crate) balance: Balance,
@@ -200,25 +202,26 @@ impl Default for ClientDefinition {
             command: None,
             port: client(),
             role: None,
+            service: None,
             balance: Balance::default(),
             options: toml::Table::new(),
         }
     }
 }
 
-/// The key `compose`: the Compose file whose services are the roles, and the files that override it.
+/// The value of `compose` or `manifests`.
 #[derive(Debug, Clone, Deserialize)]
-#[serde(untagged, expecting = "`compose` must be a file, or a list of files")]
-pub(crate) enum ComposeFiles {
+#[serde(untagged, expecting = "it must be a file, or a list of files")]
+pub(crate) enum Files {
     One(PathBuf),
     Several(Vec<PathBuf>),
 }
 
-impl ComposeFiles {
+impl Files {
     pub(crate) fn as_slice(&self) -> &[PathBuf] {
         match self {
-            ComposeFiles::One(file) => std::slice::from_ref(file),
-            ComposeFiles::Several(files) => files,
+            Files::One(file) => std::slice::from_ref(file),
+            Files::Several(files) => files,
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Submits the Job of a sweep, connects to its pods until all parts have ended, and removes it.
 
-use super::kubectl::{self, Kubectl};
 use super::manifest::{self, CONTAINER, LABEL};
 use super::messages::{self, Assignment, Report};
 use super::status::{Events, Status};
@@ -11,6 +10,7 @@ use crate::explore::sweep::{Limits, Shared, Sweep};
 use crate::report::count::counted;
 use crate::spec::passwords;
 use cluster::HarnessError;
+use live::kubernetes::kubectl::{self, Kubectl};
 use nix::sys::signal::Signal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

@@ -1,10 +1,10 @@
 //! The Job and the Secret of a sweep, as Kubernetes takes them.
 
 use super::inputs::{Inputs, Rights};
-use super::kubectl::Kubectl;
 use super::{Job, pod};
 use crate::explore::sweep::child;
 use cluster::HarnessError;
+use live::kubernetes::kubectl::Kubectl;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;

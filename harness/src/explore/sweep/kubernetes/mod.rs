@@ -7,7 +7,6 @@
 
 mod controller;
 mod inputs;
-mod kubectl;
 mod manifest;
 mod messages;
 pub mod pod;
@@ -22,7 +21,7 @@ use crate::store::seal::seal;
 use cluster::HarnessError;
 use history::formats::decode_text;
 use inputs::Inputs;
-use kubectl::Kubectl;
+use live::kubernetes::kubectl::{Kubectl, may_not};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs;
@@ -142,7 +141,23 @@ impl Submission {
     /// # Errors
     /// If it does not.
     pub fn check_rights(&self) -> Result<(), HarnessError> {
-        self.job.kubectl.check_rights(!self.inputs.passwords.is_empty())
+        let mut rights = vec![
+            "create jobs.batch",
+            "list jobs.batch",
+            "get jobs.batch",
+            "delete jobs.batch",
+            "list pods",
+            "get pods",
+            "create pods --subresource=exec",
+        ];
+        rights.extend((!self.inputs.passwords.is_empty()).then_some("create secrets"));
+
+        let kubectl = &self.job.kubectl;
+        match &kubectl.missing_rights(&rights)?[..] {
+            [] => Ok(()),
+            missing => Err(HarnessError::new(format!("use {}", kubectl.place()), may_not(missing))
+                .advise("Get the Role in docs/guides/kubernetes.md, or select another namespace.")),
+        }
     }
 
     /// Like [`Sweep::run`], in the pods of the Job.
@@ -174,7 +189,7 @@ impl Job {
             parts: options.parts.unwrap_or(DEFAULT_PARTS),
             threads: options.threads.unwrap_or(1),
             patch: options.patch.as_deref().map(read).transpose()?,
-            kubectl: if options.dry_run { Kubectl::default() } else { Kubectl::current()? },
+            kubectl: if options.dry_run { Kubectl::default() } else { Kubectl::select(None)? },
         })
     }
 

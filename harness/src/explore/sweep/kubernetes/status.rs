@@ -2,6 +2,7 @@
 
 use super::manifest::CONTAINER;
 use cluster::HarnessError;
+use live::kubernetes::objects::{explanation, is_scaling, list, text};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,20 +26,6 @@ pub struct Status {
     pub obstacle: Option<HarnessError>,
     /// Why a pod has no node.
     pub unscheduled: Option<HarnessError>,
-}
-
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-/// Returns the reason and the message of a condition, a state or an event, as one line.
-fn explanation(value: &Value) -> String {
-    let message: Vec<&str> = text(&value["message"]).split_whitespace().collect();
-    format!("{}: {}", text(&value["reason"]), message.join(" ")).trim_end_matches([':', ' ']).to_owned()
 }
 
 impl Status {
@@ -142,8 +129,7 @@ impl Events {
         for event in
             list(&events["items"]).filter(|event| text(&event["involvedObject"]["name"]).starts_with(job))
         {
-            // The reasons of the Cluster Autoscaler and of Karpenter.
-            found.is_scaling |= ["TriggeredScaleUp", "Nominated"].contains(&text(&event["reason"]));
+            found.is_scaling |= is_scaling(event);
             if event["type"] == "Warning" && event["reason"] != "FailedScheduling" {
                 let error = HarnessError::new("start a pod", explanation(event));
                 found.warning = Some(match error.why.contains("PodSecurity") {

@@ -3,10 +3,11 @@
 use super::container::Init;
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
-use super::helper_container::Helper;
-use super::site::{Site, SiteRequest, Sockets, network_identity};
+use super::helper_container::HelperContainer;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
+use crate::platforms::containers::helper::Helper;
+use crate::platforms::containers::site::{Site, SiteRequest, Sockets, changed_links, network_identity};
 use history::{Link, LinkFault, NodeId};
 use linux::process::Process;
 use nix::unistd::Pid;
@@ -22,7 +23,7 @@ const NEEDS: &str = "The engine must allow a privileged container with the proce
 /// Executes requests where the containers run.
 pub enum Access {
     Direct(Box<Site>),
-    Helper(Helper),
+    Helper(HelperContainer),
 }
 
 impl Access {
@@ -34,8 +35,8 @@ impl Access {
         static ANNOUNCED: Once = Once::new();
         ANNOUNCED.call_once(|| tracing::warn!("{why}, so a privileged helper container injects the faults"));
 
-        let started = Helper::start(engine, program)
-            .and_then(|helper| helper.execute(&SiteRequest::Identity).map(|_| helper));
+        let started = HelperContainer::start(engine, program)
+            .and_then(|container| container.helper.execute(&SiteRequest::Identity).map(|_| container));
         started
             .map(Access::Helper)
             .map_err(|error| format!("{why}, so it needs a helper container, but {error}. {NEEDS}"))
@@ -48,21 +49,21 @@ impl Access {
     pub fn ask<T: DeserializeOwned>(&self, request: SiteRequest) -> Result<T, String> {
         let answer = match self {
             Access::Direct(site) => site.execute(request).map_err(|why| why.to_string()),
-            Access::Helper(helper) => helper.execute(&request),
+            Access::Helper(container) => container.helper.execute(&request),
         };
         serde_json::from_value(answer?).map_err(|why| format!("{why}; please report this bug"))
     }
 
     /// Returns the helper, if this process cannot connect to the addresses of containers.
     pub fn helper_in_other_network(&self) -> Option<&Helper> {
-        let Access::Helper(helper) = self else { return None };
+        let Access::Helper(HelperContainer { helper, .. }) = self else { return None };
         let its = self.ask::<String>(SiteRequest::Identity).ok();
         (its.is_none() || its != network_identity()).then_some(helper)
     }
 
     /// Returns why no more requests can be executed; `None` while they can.
     pub fn loss(&self) -> Option<String> {
-        if let Access::Helper(helper) = self { helper.loss() } else { None }
+        if let Access::Helper(container) = self { container.helper.loss() } else { None }
     }
 
     /// Returns the TCP sockets of a container; `None` if it is not running.
@@ -94,7 +95,7 @@ impl Access {
     pub fn close(&self) -> Result<(), String> {
         match self {
             Access::Direct(site) => site.release(),
-            Access::Helper(helper) => helper.remove()?,
+            Access::Helper(container) => container.remove()?,
         }
         Ok(())
     }
@@ -120,18 +121,8 @@ impl Network for Access {
     }
 
     fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
-        // Links that become alike are changed together, so that a partition begins at once.
-        let (before, mut groups) = (self.conditions()?, Vec::<(LinkCondition, Vec<Link>)>::new());
-        for link in links {
-            let mut condition =
-                before.iter().find(|(known, _)| known == link).map(|(_, it)| *it).unwrap_or_default();
-            change(&mut condition);
-            match groups.iter_mut().find(|(of_group, _)| *of_group == condition) {
-                Some((_, group)) => group.push(*link),
-                None => groups.push((condition, vec![*link])),
-            }
-        }
-        groups
+        let before = self.conditions()?;
+        changed_links(links, |link| before.iter().find(|(known, _)| known == link).map(|(_, it)| *it), change)
             .into_iter()
             .try_for_each(|(it, links)| self.ask(SiteRequest::SetLinks(links, it.cut, it.impairment)))
     }

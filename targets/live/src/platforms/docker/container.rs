@@ -1,10 +1,10 @@
 //! A running container as a child process.
 
 use super::container_info::ContainerInfo;
-use super::container_process::ContainerProcess;
 use super::engine::Engine;
 use crate::node::REPORT_TIMEOUT;
 use crate::platform::ChildProcess;
+use crate::platforms::containers::process::ContainerProcess;
 use crate::process;
 use cluster::NodeCommand;
 use linux::pidfd::ProcessHandle;

@@ -1,10 +1,11 @@
 //! What an engine reports about a container (`docker inspect`).
 
-use super::container_process::{ContainerProcess, NotVerified};
 use super::engine::Engine;
-use super::site::Reported;
+use crate::platforms::containers::network::Attachment;
+use crate::platforms::containers::process::{ContainerProcess, NotVerified};
+use crate::platforms::containers::site::Reported;
 use nix::sys::signal::Signal;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::thread::sleep;
@@ -102,15 +103,6 @@ struct Config {
     stop_signal: Option<serde_json::Value>,
     /// In seconds; negative if there is no limit.
     stop_timeout: Option<i64>,
-}
-
-/// An address of a container, and the network that the address belongs to.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Attachment {
-    /// The network's name in the engine.
-    pub network: String,
-    /// The container's address in this network.
-    pub address: IpAddr,
 }
 
 /// What else starts containers again after they have exited, apart from the engine's restart policy: the label by

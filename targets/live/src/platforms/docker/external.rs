@@ -5,12 +5,12 @@
 //! written to an undo log, so that it can be reverted even if this process is killed.
 
 use super::container::output_command;
-use super::container_control::ContainerControl;
 use super::published_ports;
 use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::network::{Network, local_addresses};
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
+use crate::platforms::containers::control::ContainerControl;
 use crate::platforms::docker::{
     self, AttachedCommand, Attachment, Container, ContainerChanges, ContainerInfo, ContainerNetwork,
     ContainerProcess, Engine, UndoLog,

@@ -2,15 +2,12 @@
 //! (`external.rs`).
 //!
 //! The engine creates and removes containers. Faults are injected from the host, through a container's processes and
-//! its network namespace. For a Compose file, a helper container (`helper_container/`) can do that in place of this process.
+//! its network namespace. For a Compose file, a helper container (`helper_container.rs`) can do that in place of this process.
 
 mod access;
 mod compose;
 mod container;
-mod container_control;
 mod container_info;
-mod container_network;
-mod container_process;
 mod engine;
 mod engine_location;
 mod external;
@@ -21,9 +18,11 @@ mod platform;
 mod published_ports;
 mod resources;
 mod selinux;
-mod site;
-mod tcp_sockets;
 mod undo_log;
+
+use super::containers::network::{Attachment, ContainerNetwork};
+use super::containers::process::ContainerProcess;
+use super::containers::tcp_sockets::{connections, listening, reaches};
 
 pub use compose::file::{ComposeFile, ComposeService};
 pub use compose::platform::{ComposePlatform, ComposeRun};
@@ -31,9 +30,7 @@ pub use compose::project::ServiceNode;
 pub use compose::running::containers as compose_containers;
 pub use compose::sources::split as compose_files;
 pub use container::{AttachedCommand, Container};
-pub use container_info::{Attachment, ContainerInfo};
-pub use container_network::ContainerNetwork;
-pub use container_process::ContainerProcess;
+pub use container_info::ContainerInfo;
 pub use engine::Engine;
 pub use helper_container::{COMMAND as HELPER_COMMAND, serve as serve_as_helper};
 pub use image::{program, pull_if_missing, unpack};
@@ -41,5 +38,4 @@ pub use leftovers::{clean, remove};
 pub use platform::{ContainerizedSystem, DockerOptions, DockerPlatform};
 pub use resources::DockerResources;
 pub use selinux::selinux_args;
-pub use tcp_sockets::{connections, listening, reaches};
 pub use undo_log::{ContainerChanges, UndoLog, revert_for};

@@ -8,11 +8,11 @@
 //! and the image. Without a warden, nodes exit by themselves if their status was not read for some time ([`LEASE`]).
 //! That ends their containers, and the network and the image remain for `tribunal clean`.
 
-use super::container_control::ContainerControl;
 use super::external::{self, ExternalContainers, NO_CLOCK_FAULTS, NO_DATA_FAULTS, NO_MEMBER_CHANGES};
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement, Platform};
+use crate::platforms::containers::control::ContainerControl;
 use crate::platforms::docker::{
     self, Attachment, Container, ContainerNetwork, ContainerProcess, DockerResources, Engine,
 };

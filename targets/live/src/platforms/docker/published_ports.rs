@@ -3,7 +3,7 @@
 
 use super::container_info::ContainerInfo;
 use super::engine::Engine;
-use super::tcp_sockets::reaches;
+use crate::platforms::containers::tcp_sockets::reaches;
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

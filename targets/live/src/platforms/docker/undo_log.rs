@@ -6,9 +6,9 @@
 //! outlives a reboot, because changed restart policies do.
 
 use super::container_info::ContainerInfo;
-use super::container_process::{ContainerProcess, NotVerified};
 use super::engine::Engine;
 use crate::earlier_runs;
+use crate::platforms::containers::process::{ContainerProcess, NotVerified};
 use crate::process::tree;
 use crate::run_id::RunId;
 use cluster::HarnessError;

@@ -6,10 +6,10 @@ use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
+use crate::platforms::containers::helper::{Mirror, report_loss};
+use crate::platforms::containers::site::SiteRequest;
 use crate::platforms::docker::access::Access;
 use crate::platforms::docker::container::output_command;
-use crate::platforms::docker::helper_container::Mirror;
-use crate::platforms::docker::site::SiteRequest;
 use crate::platforms::docker::{
     AttachedCommand, Attachment, Container, ContainerInfo, Engine, published_ports,
 };
@@ -26,9 +26,6 @@ use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
-
-/// How often it is checked whether the helper is lost.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The services of a running project.
 pub struct ComposeHosts {
@@ -75,9 +72,10 @@ impl ComposeHosts {
 
             let ports: BTreeSet<u16> =
                 sockets.listening.iter().filter(|at| !at.ip().is_loopback()).map(SocketAddr::port).collect();
+            mirror.iter().for_each(|mirror| mirror.lead(node.0 as u8, Some(first.address)));
             let (address, reasons) = mirror
                 .as_ref()
-                .map_or((first.address, Vec::new()), |mirror| mirror.show(node, first.address, &ports));
+                .map_or((first.address, Vec::new()), |mirror| mirror.show(node.0 as u8, &ports));
             closed.extend(reasons.iter().map(|reason| format!("{service} {reason}")));
 
             // A killed container must stay down until it is started here.
@@ -149,13 +147,7 @@ impl Hosts for ComposeHosts {
             return;
         };
         let access = Arc::downgrade(&self.access);
-        std::thread::spawn(move || {
-            // The receiver stops its work when the sender is dropped, so this goes on until the end of the run.
-            while let Some(is_lost) = access.upgrade().map(|access| access.loss().is_some()) {
-                let _over = is_lost.then(|| lost.send(node));
-                std::thread::sleep(POLL_INTERVAL);
-            }
-        });
+        report_loss(node, lost, move || access.upgrade().map(|access| access.loss().is_some()));
     }
 
     fn is_connected(&self, _: NodeId) -> bool {
@@ -208,9 +200,7 @@ impl Hosts for ComposeHosts {
             service.address == at.ip() || service.attachments.iter().any(|it| it.address == at.ip())
         };
         let address = match (&self.mirror, self.services.iter().find(|(_, service)| has_address(service))) {
-            (Some(mirror), Some((node, service))) => {
-                mirror.entrance(*node, SocketAddr::new(service.attachments[0].address, at.port()))?
-            }
+            (Some(mirror), Some((node, _))) => mirror.entrance(node.0 as u8, at.port())?,
             _ => at,
         };
         Ok(Endpoint { address, proxy: None })

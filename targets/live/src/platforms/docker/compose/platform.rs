@@ -96,8 +96,8 @@ impl Platform for ComposeRun {
         self.helper.is_none()
     }
 
-    fn has_node_namespaces(&self) -> bool {
-        true
+    fn check_node_namespaces(&self) -> Result<(), String> {
+        Ok(())
     }
 }
 

@@ -70,6 +70,24 @@ impl ContainerProcess {
         Ok(ContainerProcess { container: id.to_owned(), process, open_handle })
     }
 
+    /// Searches this machine for the init process of the container with this id, which is its oldest process.
+    pub fn find(id: &str) -> Option<ContainerProcess> {
+        let pids = fs::read_dir("/proc")
+            .ok()?
+            .flatten()
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        let is_member = |pid: &u32| {
+            fs::read_to_string(format!("/proc/{pid}/cgroup"))
+                .is_ok_and(|groups| names_container(&groups, "", id))
+        };
+
+        let oldest = pids
+            .filter(is_member)
+            .filter_map(Process::of)
+            .min_by_key(|process| (process.birth, process.pid))?;
+        ContainerProcess::verify(id, oldest.pid).ok()
+    }
+
     /// Checks that a control group belongs to this container alone, given the settings that are about to be changed there.
     /// An engine may leave a container in the group in which the engine itself was started: a limit would affect the engine
     /// and all its other containers.

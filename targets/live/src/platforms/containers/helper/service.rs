@@ -2,19 +2,19 @@
 
 use super::channel::{self, Frame, Sender};
 use super::streams::Streams;
-use crate::platforms::docker::site::Site;
-use std::io;
+use crate::platforms::containers::site::Site;
+use std::io::{Read, Write};
 use std::thread;
 
-/// Serves the controller on standard input and output until the input ends. Then ends all faults.
-pub fn serve() {
+/// Serves the controller until the input ends or fails. Then ends all faults.
+pub fn serve(mut input: impl Read, output: impl Write + Send + 'static) {
     crate::process::allow_open_files();
-    let (site, sender) = (Site::default(), Sender::new(io::stdout()));
+    let (site, sender) = (Site::default(), Sender::new(output));
     let streams = Streams::new(sender.clone());
 
     // Each request has a thread, because one may wait for the repair that another brings.
     thread::scope(|scope| {
-        while let Ok((frame, number, bytes)) = channel::receive(&mut io::stdin().lock()) {
+        while let Ok((frame, number, bytes)) = channel::receive(&mut input) {
             if frame != Frame::Message {
                 streams.receive(frame, number, bytes);
                 continue;
@@ -29,4 +29,7 @@ pub fn serve() {
         }
         site.release();
     });
+
+    // A request that was in progress may have begun another pause.
+    site.release();
 }

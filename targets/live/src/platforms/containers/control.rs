@@ -4,7 +4,7 @@
 //! container and are still running. A container's process is not a child of this one, so its PID can be reused at any
 //! time.
 
-use super::ContainerProcess;
+use super::process::ContainerProcess;
 use crate::control::local_control::LocalControl;
 use crate::control::transport::Transport;
 use agent::Group;
@@ -43,12 +43,15 @@ impl ContainerControl {
     /// # Errors
     /// If it has ended, or was never verified to be the container's.
     pub fn process(&self, node: NodeId, pid: Pid) -> Result<Arc<ContainerProcess>, String> {
-        let process = self.registered(node, pid).filter(|process| process.is_alive());
+        let process = self.registered(node, pid).ok().filter(|process| process.is_alive());
         process.ok_or_else(|| format!("process {pid} is no longer the process of {node}'s container"))
     }
 
-    fn registered(&self, node: NodeId, pid: Pid) -> Option<Arc<ContainerProcess>> {
-        self.processes().get(&node).filter(|process| process.pid() == pid).cloned()
+    /// Like [`ContainerControl::process`], but the process may have ended.
+    pub(super) fn registered(&self, node: NodeId, pid: Pid) -> io::Result<Arc<ContainerProcess>> {
+        let never =
+            || io::Error::other(format!("process {pid} was not verified to be in the container of {node}"));
+        self.processes().get(&node).filter(|process| process.pid() == pid).cloned().ok_or_else(never)
     }
 
     /// Limits one resource of a node's processes, in place of an earlier limit of any resource, and returns the kernel's
@@ -94,9 +97,7 @@ impl Transport for ContainerControl {
 
     fn send_signal(&self, node: NodeId, pid: Pid, signal: Signal) -> io::Result<()> {
         // The signal is sent through a pidfd, so it cannot reach another process.
-        let never =
-            || io::Error::other(format!("process {pid} was not verified to be in the container of {node}"));
-        self.registered(node, pid).ok_or_else(never)?.signal(signal)
+        self.registered(node, pid)?.signal(signal)
     }
 
     fn has_stopped(&self, node: NodeId, pid: Pid) -> Option<bool> {

@@ -11,18 +11,7 @@ use std::time::{Duration, Instant};
 /// The time limit of one call. The option `--request-timeout` would make kubectl ignore the credentials of a pod in which it runs.
 const TIME_LIMIT: Duration = Duration::from_secs(45);
 
-/// What every sweep does, as arguments of `kubectl auth can-i`.
-const RIGHTS: [&str; 7] = [
-    "create jobs.batch",
-    "list jobs.batch",
-    "get jobs.batch",
-    "delete jobs.batch",
-    "list pods",
-    "get pods",
-    "create pods --subresource=exec",
-];
-
-/// The context and the namespace of a sweep; `None` for the defaults of kubectl. They stay the same if the user selects others later.
+/// The context and the namespace of a sweep or a run; `None` for the defaults of kubectl. They stay the same if the user selects others later.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Kubectl {
     context: Option<String>,
@@ -37,18 +26,40 @@ struct Output {
 }
 
 impl Kubectl {
-    /// Returns the current context and namespace. In a pod, there are none.
+    /// Returns a context, or else the current one, with its namespace. In a pod, there are none.
     ///
     /// # Errors
-    /// If kubectl cannot be started.
-    pub fn current() -> Result<Kubectl, HarnessError> {
-        let output = Kubectl::default().call(&["config", "view", "--minify", "--output=json"], "")?;
+    /// If kubectl cannot be started, or does not know the context.
+    pub fn select(context: Option<&str>) -> Result<Kubectl, HarnessError> {
+        let named = Kubectl { context: context.map(str::to_owned), namespace: None };
+        let output = named.call(&["config", "view", "--minify", "--output=json"], "")?;
+        if let Some(context) = context.filter(|_| !output.is_success) {
+            let error = HarnessError::new(format!("use the context {context}"), cause(&output.errors));
+            return Err(error.advise("`kubectl config get-contexts` lists the contexts that you have."));
+        }
+
         let config: Value = serde_json::from_str(&output.data).unwrap_or_default();
         let text = |pointer| config.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
         let context = text("/contexts/0/name");
         let namespace =
             text("/contexts/0/context/namespace").or(context.as_ref().map(|_| "default".to_owned()));
         Ok(Kubectl { context, namespace })
+    }
+
+    /// Returns the same context with this namespace.
+    #[must_use]
+    pub fn in_namespace(&self, namespace: &str) -> Kubectl {
+        Kubectl { context: self.context.clone(), namespace: Some(namespace.to_owned()) }
+    }
+
+    /// Returns the name of the context.
+    pub fn context(&self) -> Option<&str> {
+        self.context.as_deref()
+    }
+
+    /// Returns the name of the namespace; an empty one for the default of kubectl.
+    pub fn namespace(&self) -> &str {
+        self.namespace.as_deref().unwrap_or_default()
     }
 
     /// Returns the command for these arguments.
@@ -60,10 +71,11 @@ impl Kubectl {
         command
     }
 
-    /// Describes where the Job is.
+    /// Describes the context and the namespace.
     pub fn place(&self) -> String {
         match (&self.context, &self.namespace) {
             (Some(context), Some(namespace)) => format!("namespace {namespace} of context {context}"),
+            (None, Some(namespace)) => format!("namespace {namespace} of the cluster of this pod"),
             _ => "the default namespace of kubectl".to_owned(),
         }
     }
@@ -77,6 +89,12 @@ impl Kubectl {
         if output.is_success { Ok(output.data) } else { Err(HarnessError::new(doing, cause(&output.errors))) }
     }
 
+    /// Like [`Kubectl::text`], but a failure counts only if nothing was printed.
+    pub(super) fn printed(&self, doing: &str, arguments: &[&str]) -> Result<String, HarnessError> {
+        let Output { data, errors, .. } = self.call(arguments, "")?;
+        if data.is_empty() { Err(HarnessError::new(doing, cause(&errors))) } else { Ok(data) }
+    }
+
     /// Like [`Kubectl::text`], for output as JSON.
     ///
     /// # Errors
@@ -87,11 +105,11 @@ impl Kubectl {
             .map_err(|why| HarnessError::new(doing, format!("kubectl printed no JSON: {why}")))
     }
 
-    /// Checks that the user has all rights that a sweep needs, with or without passwords.
+    /// Returns those of these rights that the user lacks. Each is written as the arguments of `kubectl auth can-i`.
     ///
     /// # Errors
-    /// If one is missing, or the cluster cannot be reached.
-    pub fn check_rights(&self, has_passwords: bool) -> Result<(), HarnessError> {
+    /// If the cluster cannot be reached.
+    pub fn missing_rights(&self, rights: &[&'static str]) -> Result<Vec<&'static str>, HarnessError> {
         let doing = format!("use {}", self.place());
         let check = |right: &'static str| {
             let output =
@@ -99,38 +117,39 @@ impl Kubectl {
             match output.is_success || output.data.starts_with("no") {
                 true => Ok((!output.is_success).then_some(right)),
                 false => Err(HarnessError::new(&doing, cause(&output.errors))
-                    .advise("Select a cluster that `kubectl get jobs` reaches.")),
+                    .advise("Select a context whose cluster `kubectl get pods` reaches.")),
             }
         };
         // The first call may open a login. The others are parallel, since each takes a round trip.
-        let mut missing = vec![check(RIGHTS[0])?];
+        let mut missing = vec![check(rights[0])?];
         thread::scope(|scope| {
-            let others = RIGHTS[1..].iter().copied().chain(has_passwords.then_some("create secrets"));
-            let calls: Vec<_> = others.map(|right| scope.spawn(move || check(right))).collect();
+            let calls: Vec<_> = rights[1..].iter().map(|right| scope.spawn(move || check(right))).collect();
             calls
                 .into_iter()
                 .filter_map(|call| call.join().ok())
                 .try_for_each(|it| it.map(|it| missing.push(it)))
         })?;
-        let missing: Vec<&str> = missing.into_iter().flatten().collect();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        let why = format!("you may not {}", missing.join(", ").replace(" --subresource=", "/"));
-        Err(HarnessError::new(doing, why)
-            .advise("Get the Role in docs/guides/kubernetes.md, or select another namespace."))
+        Ok(missing.into_iter().flatten().collect())
     }
 
     fn call(&self, arguments: &[&str], input: &str) -> Result<Output, HarnessError> {
         call(self.command(arguments), input).map_err(|error| match error.kind() {
             ErrorKind::NotFound => HarnessError::new("start kubectl", "it is not in PATH")
-                .advise("Install it, and select the context and the namespace for the sweep."),
+                .advise("Install it, and select the context of your cluster."),
             _ => HarnessError::new(format!("run kubectl {} in {}", arguments[0], self.place()), error),
         })
     }
 }
 
+/// Returns the sentence that the user lacks these rights.
+pub fn may_not(rights: &[&str]) -> String {
+    format!("you may not {}", rights.join(", ").replace(" --subresource=", "/"))
+}
+
 fn call(mut command: Command, input: &str) -> io::Result<Output> {
+    // Nothing may be created after a killed run was cleaned up.
+    linux::process::kill_on_parent_exit(&mut command);
+
     // Files cannot fill up and block kubectl. The input may have passwords, so it goes through a pipe.
     let files = [tempfile::tempfile()?, tempfile::tempfile()?];
     let mut child =

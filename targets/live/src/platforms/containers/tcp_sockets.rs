@@ -1,6 +1,6 @@
 //! Finds the TCP sockets of the programs in a container.
 
-use super::container_process::ContainerProcess;
+use super::process::ContainerProcess;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -4,13 +4,13 @@
 //! A container has an address on each of its networks, for IPv4 and IPv6. A link is cut or impaired for all of them,
 //! including those that the engine does not report.
 
-use super::container_info::Attachment;
-use super::container_process::ContainerProcess;
+use super::process::ContainerProcess;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit, local_addresses};
 use history::{Link, LinkFault, NodeId};
 use linux::net::internal::Silence;
 use linux::net::{InputFilter, Namespace, NetError, Traffic};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
@@ -27,6 +27,15 @@ const DISCARD: u16 = 9;
 /// How long it may take until a cut drops packets on every path of a link.
 const CUT_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// An address of a container, and the network that the address belongs to.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Attachment {
+    /// The network's name in the engine.
+    pub network: String,
+    /// The container's address in this network.
+    pub address: IpAddr,
+}
+
 /// The network between containers, with a packet filter in each that cuts and impairs the links to it. Except in pods, a
 /// container's network namespace ends with its process, so these faults are installed again when it restarts.
 #[derive(Debug)]
@@ -40,15 +49,16 @@ pub struct ContainerNetwork {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Every address that a node has or had.
+    /// Every address that a node has or had, unless it has given it up.
     addresses: BTreeMap<NodeId, BTreeSet<IpAddr>>,
     conditions: BTreeMap<Link, LinkCondition>,
     /// The receiving side of each container that has a network namespace. Its process may have ended.
     ingresses: BTreeMap<NodeId, Ingress>,
     /// The packet counts of each link from before the receiving container's last restart or the link's last repair.
     past_counts: BTreeMap<Link, LinkCounts>,
-    /// How many packets each link has dropped while its cuts were verified. They are not traffic of the system.
-    dropped_probes: BTreeMap<Link, u64>,
+    /// What the filters have counted for each link, but is not its traffic: the probes of its cuts, and the packets of earlier owners
+    /// of its addresses.
+    excluded: BTreeMap<Link, LinkCounts>,
     /// For each node that is being started, the links on which its peers drop its replies until then.
     blocked: BTreeMap<NodeId, Vec<Link>>,
 }
@@ -147,6 +157,23 @@ impl ContainerNetwork {
         self.unblock_replies(node).map_err(io::Error::other)
     }
 
+    /// Gives a node these addresses in place of all earlier ones, which may now be those of another node or of a stranger.
+    pub(super) fn readdress(&self, node: NodeId, addresses: BTreeSet<IpAddr>) -> Result<(), NetError> {
+        let mut state = self.state();
+        let old = state.of(node);
+
+        let State { ingresses, past_counts, .. } = &mut *state;
+        for (peer, ingress) in ingresses.iter_mut().filter(|(peer, _)| **peer != node) {
+            let seen = PacketCounts::at(&mut ingress.filter)?.from(&old);
+            *past_counts.entry(Link { from: node, to: *peer }).or_default() += seen;
+            ingress.filter.heal(&old)?;
+            ingress.filter.impair(&old, LinkFault::default().into(), 0)?;
+        }
+
+        state.addresses.remove(&node);
+        self.add_addresses(&mut state, node, addresses)
+    }
+
     /// Returns the faults of each link that was ever changed.
     pub(super) fn conditions(&self) -> BTreeMap<Link, LinkCondition> {
         self.state().conditions.clone()
@@ -187,10 +214,11 @@ impl ContainerNetwork {
         if new_addresses.is_empty() {
             return Ok(());
         }
-        let State { ingresses, conditions, .. } = state;
+        let State { ingresses, conditions, excluded, .. } = state;
         for (peer, ingress) in ingresses.iter_mut().filter(|(peer, _)| **peer != node) {
             ingress.filter.start_counting(&new_addresses)?;
             let link = Link { from: node, to: *peer };
+            *excluded.entry(link).or_default() += PacketCounts::at(&mut ingress.filter)?.from(&new_addresses);
             self.apply(
                 &mut ingress.filter,
                 link,
@@ -293,7 +321,8 @@ impl ContainerNetwork {
 fn own_network(process: &ContainerProcess) -> io::Result<PathBuf> {
     let network = |of: &str| fs::read_link(format!("/proc/{of}/ns/net"));
     let own = network(&process.pid().to_string())?;
-    if own == network("self")? {
+    // A helper in a pod has a network of its own, and sees the first process of the machine.
+    if own == network("self")? || network("1").is_ok_and(|of_machine| of_machine == own) {
         let why = "it uses the host's network (--network host), so its links cannot be cut without affecting the host; \
                    attach it to a network of its own (docker network create)";
         return Err(io::Error::other(why));
@@ -460,14 +489,14 @@ impl Network for ContainerNetwork {
         let before = self.counts(&cut)?;
         let verified = self.verify_cut(&mut self.state(), &cut);
         for ((link, now), before) in cut.iter().zip(self.counts(&cut)?).zip(before) {
-            *self.state().dropped_probes.entry(*link).or_default() += now.dropped - before.dropped;
+            self.state().excluded.entry(*link).or_default().dropped += now.dropped - before.dropped;
         }
         verified
     }
 
     fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
         let mut state = self.state();
-        let State { ingresses, past_counts, addresses, dropped_probes, .. } = &mut *state;
+        let State { ingresses, past_counts, addresses, excluded, .. } = &mut *state;
         let mut now = BTreeMap::new();
         for (node, ingress) in ingresses {
             now.insert(*node, PacketCounts::at(&mut ingress.filter).map_err(|why| format!("{node}: {why}"))?);
@@ -476,10 +505,8 @@ impl Network for ContainerNetwork {
             let before = past_counts.get(link).copied().unwrap_or_default();
             let from = addresses.get(&link.from).into_iter().flatten();
             let all = before + now.get(&link.to).map(|seen| seen.from(from)).unwrap_or_default();
-            LinkCounts {
-                dropped: all.dropped.saturating_sub(dropped_probes.get(link).copied().unwrap_or(0)),
-                ..all
-            }
+            let excluded = excluded.get(link).copied().unwrap_or_default();
+            all - LinkCounts { dropped: excluded.dropped.min(all.dropped), ..excluded }
         };
         Ok(links.iter().map(of).collect())
     }
@@ -545,6 +572,21 @@ mod tests {
         assert_eq!(cut_off_from(&network, first), [address(second)]);
         let is_alive = network.state().ingresses[&first].process.is_alive();
         assert!(is_alive, "the filter belongs to the new process");
+    }
+
+    #[test]
+    #[ignore = "real: needs root"]
+    fn a_cut_follows_its_node_to_a_new_address_and_spares_the_old_one() {
+        let [pod, _] = namespaces();
+        let (container, network, [first, second]) = (Sleeper::start(&pod), network(), NODES);
+        network.register(first, &container.process()).unwrap();
+        network.change(&[Link { from: second, to: first }], &|condition| condition.cut = true).unwrap();
+
+        let new = address(NodeId(7));
+        network.readdress(second, [new].into()).unwrap();
+        assert_eq!(cut_off_from(&network, first), [new]);
+        network.readdress(second, [].into()).unwrap();
+        assert!(cut_off_from(&network, first).is_empty());
     }
 
     #[test]

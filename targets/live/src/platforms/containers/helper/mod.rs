@@ -1,8 +1,6 @@
-//! A helper container, which injects the faults if this process cannot reach the containers of an engine: without root, and with an engine
-//! that is rootless, in a virtual machine or remote.
-//!
-//! The helper runs this program with the processes and the network of the engine's machine. It opens no port. Requests and the connections
-//! of clients pass through its standard input and output, and it ends when its input does.
+//! The connection to a helper: this program in a container, which executes the requests of a `Site` and carries the connections of
+//! clients. It opens no port. Everything passes through the standard input and output of the command that reaches it, and it ends when its
+//! input does.
 
 mod channel;
 mod mirror;
@@ -12,42 +10,47 @@ mod streams;
 pub use mirror::Mirror;
 pub use service::serve;
 
-use super::engine::Engine;
 use super::site::SiteRequest;
-use super::{image, leftovers};
-use crate::run_id::{LABEL, RunId};
 use channel::{Frame, Sender};
+use history::NodeId;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader, Read};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use streams::Streams;
+use tokio::sync::mpsc::UnboundedSender;
 
-/// The argument with which the program runs as a helper.
-pub const COMMAND: &str = "container-helper";
-
-/// What the helper needs of the engine's machine: to enter namespaces, filter packets, trace processes and limit control groups. A rootless
-/// engine may be unable to mount a new `/proc` for the processes of its machine. The output has the data of clients, so it is not logged.
-const OPTIONS: &str = "--rm --interactive --sig-proxy=false --log-driver=none --userns=host --cgroupns=host --pid=host --network=host \
-                       --cap-add=SYS_ADMIN --cap-add=NET_ADMIN --cap-add=NET_RAW --cap-add=SYS_PTRACE \
-                       --security-opt=seccomp=unconfined --security-opt=apparmor=unconfined --security-opt=label=disable \
-                       --volume=/proc:/proc --volume=/sys/fs/cgroup:/sys/fs/cgroup";
 /// How long a request may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the helper may take to end its faults, before it is removed by force.
+/// How long the helper may take to end its faults, before its command is killed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often it is checked whether a helper is lost.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A running helper. Dropping this removes it.
+/// Sends a node to `lost` while `is_lost` returns true. The receiver stops its work when the sender is dropped, so this goes on until
+/// `is_lost` returns `None` at the end of the run.
+pub fn report_loss(
+    node: NodeId,
+    lost: UnboundedSender<NodeId>,
+    is_lost: impl Fn() -> Option<bool> + Send + 'static,
+) {
+    thread::spawn(move || {
+        while let Some(is_lost) = is_lost() {
+            let _over = is_lost.then(|| lost.send(node));
+            sleep(POLL_INTERVAL);
+        }
+    });
+}
+
+/// A running helper. Dropping this ends it.
 pub struct Helper {
-    engine: Engine,
-    run: RunId,
-    /// The engine's command that runs it.
+    /// The command that reaches it.
     client: Mutex<Child>,
     sender: Sender,
     shared: Arc<Shared>,
@@ -64,23 +67,14 @@ struct Shared {
 }
 
 impl Helper {
-    /// Puts the program `tribunal` into an image, and starts a helper.
+    /// Starts the command that reaches a helper.
     ///
     /// # Errors
-    /// If the engine refuses. Nothing is left then.
-    pub fn start(engine: &Engine, program: &Path) -> Result<Helper, String> {
-        let run = RunId::new().map_err(|why| why.to_string())?;
-        image::import(engine, program, run).map_err(|error| error.to_string())?;
-
-        let mut command = Command::new(engine.command());
-        command.arg("run").args(OPTIONS.split(' ')).args(["--name", &run.object_name("helper")]);
-        command.args(["--label", &format!("{LABEL}={run}"), &run.to_string(), COMMAND]);
+    /// If it cannot be started.
+    pub fn connect(mut command: Command) -> io::Result<Helper> {
         // Ctrl-C must not end it before the faults are repaired.
         command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut client = command.spawn().map_err(|why| {
-            let _left = leftovers::remove(engine, |other| other == run);
-            why.to_string()
-        })?;
+        let mut client = command.spawn()?;
 
         let (Some(input), Some(output), Some(errors)) =
             (client.stdin.take(), client.stdout.take(), client.stderr.take())
@@ -99,14 +93,7 @@ impl Helper {
             reader.close(&errors.join().ok().and_then(Result::ok).unwrap_or_default());
         });
 
-        Ok(Helper {
-            engine: engine.clone(),
-            run,
-            client: Mutex::new(client),
-            sender,
-            shared,
-            numbers: AtomicU32::new(0),
-        })
+        Ok(Helper { client: Mutex::new(client), sender, shared, numbers: AtomicU32::new(0) })
     }
 
     /// Lets the helper execute a request.
@@ -132,16 +119,21 @@ impl Helper {
             .map_err(|why| format!("cannot read the answer of the helper container: {why}"))?
     }
 
+    /// Like [`Helper::execute`], for an answer of a known type.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn ask<T: DeserializeOwned>(&self, request: &SiteRequest) -> Result<T, String> {
+        serde_json::from_value(self.execute(request)?).map_err(|why| format!("{why}; please report this bug"))
+    }
+
     /// Returns why the helper takes no more requests; `None` while it does.
     pub fn loss(&self) -> Option<String> {
         self.shared.end.get().cloned()
     }
 
-    /// Ends the helper and its faults, and removes its container and its image.
-    ///
-    /// # Errors
-    /// If something is left: what.
-    pub fn remove(&self) -> Result<(), String> {
+    /// Ends the helper and its faults.
+    pub fn close(&self) {
         self.sender.close();
         let (mut client, begin) =
             (self.client.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
@@ -150,15 +142,12 @@ impl Helper {
         }
 
         let _ended = client.kill().and_then(|()| client.wait());
-        leftovers::remove(&self.engine, |run| run == self.run).map(drop)
     }
 }
 
 impl Drop for Helper {
     fn drop(&mut self) {
-        if let Err(left) = self.remove() {
-            tracing::error!("{left}; `tribunal clean` removes it once this program has ended");
-        }
+        self.close();
     }
 }
 
@@ -173,7 +162,7 @@ impl Shared {
         }
     }
 
-    /// Fails all requests and connections. `errors` is what the engine's command has printed.
+    /// Fails all requests and connections. `errors` is what the command has printed.
     fn close(&self, errors: &str) {
         let lines =
             Vec::from_iter(errors.lines().filter(|line| !line.is_empty() && !line.contains("--help")));

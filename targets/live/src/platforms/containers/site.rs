@@ -1,10 +1,9 @@
 //! Acts on the processes and network namespaces of containers, on the machine where they run. Requests and answers are data, so that this
 //! works in the controller as well as in a helper container.
 
-use super::container_control::ContainerControl;
-use super::container_info::Attachment;
-use super::container_network::ContainerNetwork;
-use super::container_process::{ContainerProcess, NotVerified};
+use super::control::ContainerControl;
+use super::network::{Attachment, ContainerNetwork};
+use super::process::{ContainerProcess, NotVerified};
 use super::tcp_sockets;
 use crate::control::namespaces::{NamespaceFaults, NamespaceRequest};
 use crate::control::transport::Transport;
@@ -18,9 +17,9 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -28,6 +27,8 @@ use std::{fs, io};
 
 /// How long a new process may take to enter its container.
 const ENTRY_TIME: Duration = Duration::from_millis(300);
+/// How long a server may take to accept the connection of [`SiteRequest::Connects`].
+const CONNECT_TIME: Duration = Duration::from_millis(800);
 
 /// The first process of a container, as its engine reports it. Nothing is done to it before the kernel has confirmed that.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -41,6 +42,12 @@ pub struct Reported {
 pub enum SiteRequest {
     /// Returns the [`network_identity`] of the site.
     Identity,
+    /// Returns the version of the program.
+    Version,
+    /// Returns whether a server accepts a TCP connection from the site.
+    Connects(SocketAddr),
+    /// Returns the PID of the first process of the container with this id; null if it has none on this machine.
+    Find(String),
     /// Returns the addresses of the machine.
     Addresses,
     /// Returns the [`Sockets`] of a container; null if it has ended.
@@ -48,6 +55,10 @@ pub enum SiteRequest {
 
     /// Names the addresses of all nodes, and the seed for link faults. It must precede all requests below.
     Attach(Vec<(NodeId, Vec<Attachment>)>, u64),
+    /// Gives a node these addresses in place of all earlier ones.
+    Readdress(NodeId, BTreeSet<IpAddr>),
+    /// Names the address from which clients connect, if they are not on this machine.
+    Clients(IpAddr),
     /// Makes the peers from which a node is cut off drop its replies until it is registered, or ends that.
     BlockReplies(NodeId, bool),
     /// Makes a container the one of a node, and gives it the faults of its links. Returns its [`Process`]; null if it has ended.
@@ -72,6 +83,12 @@ pub enum SiteRequest {
         signal: i32,
         only_first: bool,
     },
+    /// The same for the container with this id, unless it has ended.
+    SignalContainer {
+        container: String,
+        signal: i32,
+        only_first: bool,
+    },
     /// Returns whether all threads of a node are stopped; null if it has ended.
     HasStopped(NodeId, i32),
     /// Returns the wall clock and the monotonic clock of a node's processes; null if none has read them since they were changed.
@@ -86,13 +103,35 @@ pub struct Sockets {
     pub connected: Vec<SocketAddr>,
 }
 
-/// The containers of one run on this machine. All faults but pauses end when this is dropped.
+/// The containers of one run on this machine. Pauses and limits end with [`Site::release`], and all other faults when
+/// this is dropped.
 #[derive(Default)]
 pub struct Site {
     namespaces: NamespaceFaults,
     network: OnceLock<ContainerNetwork>,
     control: ContainerControl,
     nodes: Mutex<BTreeMap<NodeId, (Arc<ContainerProcess>, ClockObserver)>>,
+    /// The processes that are paused, by their identity.
+    paused: Mutex<BTreeMap<Process, Arc<ContainerProcess>>>,
+}
+
+/// Applies `change` to these links, whose faults `before` returns. Links that become alike are grouped for one
+/// [`SiteRequest::SetLinks`], so that a partition begins at once.
+pub fn changed_links(
+    links: &[Link],
+    before: impl Fn(&Link) -> Option<LinkCondition>,
+    change: &dyn Fn(&mut LinkCondition),
+) -> Vec<(LinkCondition, Vec<Link>)> {
+    let mut groups = Vec::<(LinkCondition, Vec<Link>)>::new();
+    for link in links {
+        let mut condition = before(link).unwrap_or_default();
+        change(&mut condition);
+        match groups.iter_mut().find(|(of_group, _)| *of_group == condition) {
+            Some((_, group)) => group.push(*link),
+            None => groups.push((condition, vec![*link])),
+        }
+    }
+    groups
 }
 
 /// Returns a text that two processes have in common only if they are in the same network namespace of the same machine.
@@ -110,6 +149,11 @@ impl Site {
         let network = || self.network.get().ok_or("the nodes are not known yet; please report this bug");
         Ok(match request {
             SiteRequest::Identity => json!(network_identity()),
+            SiteRequest::Version => json!(env!("CARGO_PKG_VERSION")),
+            SiteRequest::Connects(server) => json!(TcpStream::connect_timeout(&server, CONNECT_TIME).is_ok()),
+            SiteRequest::Find(container) => {
+                json!(ContainerProcess::find(&container).map(|it| it.identity().pid))
+            }
             SiteRequest::Addresses => json!(local_addresses()?),
             SiteRequest::Sockets(reported) => json!(verify(&reported)?.as_ref().and_then(sockets)),
 
@@ -117,6 +161,8 @@ impl Site {
                 self.network.get_or_init(|| ContainerNetwork::new(nodes.into_iter().collect(), seed));
                 Value::Null
             }
+            SiteRequest::Readdress(node, addresses) => json!(network()?.readdress(node, addresses)?),
+            SiteRequest::Clients(address) => json!(self.namespaces.expect_clients_from(address)),
             SiteRequest::BlockReplies(node, true) => json!(network()?.block_replies(node)?),
             SiteRequest::BlockReplies(node, false) => json!(network()?.unblock_replies(node)?),
             SiteRequest::Register(node, reported) => {
@@ -145,12 +191,11 @@ impl Site {
 
             SiteRequest::Control(node, request) => json!(self.control.request(node, request, None)?),
             SiteRequest::Signal { node, pid, signal, only_first } => {
-                let (pid, signal) = (Pid::from_raw(pid), Signal::try_from(signal)?);
-                match only_first {
-                    true => self.control.process(node, pid)?.signal_init(signal)?,
-                    false => self.control.send_signal(node, pid, signal)?,
-                }
-                Value::Null
+                json!(self.signal(self.control.registered(node, Pid::from_raw(pid))?, signal, only_first)?)
+            }
+            SiteRequest::SignalContainer { container, signal, only_first } => {
+                let process = ContainerProcess::find(&container);
+                json!(process.map(|process| self.signal(Arc::new(process), signal, only_first)).transpose()?)
             }
             SiteRequest::HasStopped(node, pid) => json!(self.control.has_stopped(node, Pid::from_raw(pid))),
             SiteRequest::Clocks(node) => {
@@ -164,8 +209,27 @@ impl Site {
         })
     }
 
-    /// Removes all limits of resources. An engine cannot remove a frozen container.
+    fn signal(&self, process: Arc<ContainerProcess>, signal: i32, only_first: bool) -> io::Result<()> {
+        let (signal, mut paused) = (Signal::try_from(signal)?, self.paused());
+        match signal {
+            Signal::SIGSTOP => drop(paused.insert(process.identity(), Arc::clone(&process))),
+            Signal::SIGCONT => drop(paused.remove(&process.identity())),
+            _ => {}
+        }
+
+        if only_first { process.signal_init(signal) } else { process.signal(signal) }
+    }
+
+    fn paused(&self) -> MutexGuard<'_, BTreeMap<Process, Arc<ContainerProcess>>> {
+        self.paused.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Ends all pauses, and removes all limits of resources. An engine cannot remove a frozen container.
     pub fn release(&self) {
+        for process in std::mem::take(&mut *self.paused()).into_values() {
+            let _ended = process.signal(Signal::SIGCONT);
+        }
+
         let nodes = Vec::from_iter(self.nodes().keys().copied());
         nodes
             .into_iter()

@@ -1,0 +1,152 @@
+//! `--on kubernetes`: nodes that are pods, in a namespace of the run or in one that the user names.
+
+mod nodes;
+mod options;
+
+pub use options::{IMAGE_VARIABLE, KubernetesOptions};
+
+use super::interface::{Cleaned, Support, Words};
+use super::nodes::processes::{self, StartedBy};
+use super::nodes::program;
+use super::{Backend, Deployed, Disks, Form, Properties, Request};
+use cluster::HarnessError;
+use history::internal::Kind;
+use live::LiveCluster;
+use live::kubernetes::{PodOptions, PodPlatform, Pods, clean_context};
+use systems::internal::SystemSpec;
+
+impl Backend for KubernetesOptions {
+    fn name(&self) -> &'static str {
+        "kubernetes"
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            disks: Disks::Foreign,
+            cuts_client_links: true,
+            uses_infrastructure: true,
+            has_given_nodes: self.namespace.is_some() || !self.manifests.is_empty(),
+            ..Properties::PROCESSES
+        }
+    }
+
+    fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+        let (pods, nodes) = nodes::of(self, &self.kubectl()?, &request.system)?;
+        cluster(PodPlatform::examine(PodOptions { nodes, ..self.for_platform(pods, request)? })?, request)
+    }
+
+    fn forms(&self) -> &'static [Form] {
+        &[Form::Manifests]
+    }
+
+    fn refuse(&self, system: &SystemSpec) -> Result<(), HarnessError> {
+        nodes::refuse(self, system)
+    }
+
+    /// Names the current context, so that a repeated run cannot hit another cluster.
+    fn look_up(&mut self) -> Result<(), HarnessError> {
+        self.context = self.kubectl()?.context().map(str::to_owned);
+        Ok(())
+    }
+
+    fn required_nodes(&self, system: &SystemSpec, given: Option<u16>) -> Result<Option<u16>, HarnessError> {
+        if matches!(system, SystemSpec::Protocol(_)) || !system.application().roles.is_empty() {
+            return Ok(None);
+        }
+
+        let count = u16::try_from(nodes::of(self, &self.kubectl()?, system)?.1.len()).unwrap_or(u16::MAX);
+        match given.filter(|given| *given != count) {
+            Some(given) => Err(HarnessError::new(
+                format!("use --nodes {given}"),
+                format!("there are {count} pods, and each is one node"),
+            )),
+            None => Ok(Some(count)),
+        }
+    }
+
+    fn spares(&self, _: u16) -> Result<u16, HarnessError> {
+        Ok(0)
+    }
+
+    fn place(&self) -> Option<String> {
+        Some(self.describe(&self.kubectl().ok()?))
+    }
+
+    fn add_words(&self, words: &mut Words) {
+        let KubernetesOptions { context, namespace, selector, manifests, image, unprivileged } = self;
+        words.if_some("--kube-context", context.as_deref());
+        words.if_some("--namespace", namespace.as_deref());
+        words.if_some("--selector", selector.as_deref());
+        manifests.iter().for_each(|file| words.path("--manifests", Some(file)));
+        words.if_some("--tribunal-image", image.as_deref());
+        words.flag("--unprivileged", *unprivileged);
+    }
+
+    fn needs_trust(&self) -> Option<&'static str> {
+        Some("a Kubernetes cluster")
+    }
+
+    fn make_portable(&mut self) {
+        (self.context, self.image) = (None, None);
+    }
+
+    fn complete_from_environment(&mut self) {
+        self.image = self.image.take().or_else(|| std::env::var(IMAGE_VARIABLE).ok());
+    }
+
+    fn examine(&self, request: &Request<'_>, _: Option<u16>) -> Result<Vec<Support>, String> {
+        let pods = self.namespace.clone().map_or(Pods::Reference, Pods::Running);
+        let platform = self
+            .for_platform(pods, request)
+            .and_then(PodPlatform::examine)
+            .map_err(|error| error.to_string())?;
+
+        let lacking = |(what, why): &(&str, String)| Support {
+            host: None,
+            fault: Kind::built_in(what),
+            result: Err(why.clone()),
+        };
+        let missing = Vec::from_iter(platform.missing().iter().map(lacking));
+        Ok(Support::of(cluster(platform, request))?.into_iter().chain(missing).collect())
+    }
+
+    fn clean(&self) -> Vec<Cleaned> {
+        let steps = self.kubectl().and_then(|kubectl| clean_context(&kubectl, self.namespace.as_deref()));
+        let step = |step: Result<String, HarnessError>| {
+            step.map_or_else(|error| Cleaned::Failed(error.to_string()), Cleaned::Done)
+        };
+        steps.unwrap_or_else(|error| vec![Err(error)]).into_iter().map(step).collect()
+    }
+}
+
+impl KubernetesOptions {
+    /// Converts the options for the crate that runs pods, without the nodes.
+    fn for_platform(&self, pods: Pods, request: &Request<'_>) -> Result<PodOptions, HarnessError> {
+        Ok(PodOptions {
+            kubectl: self.kubectl()?,
+            pods,
+            nodes: Vec::new(),
+            service: request.system.application().client_service.clone(),
+            image: self
+                .image
+                .clone()
+                .filter(|image| !image.is_empty())
+                .unwrap_or_else(|| options::IMAGE.to_owned()),
+            is_unprivileged: self.unprivileged,
+            program: program::find()?,
+            logs: request.home.join("nodes"),
+        })
+    }
+}
+
+fn cluster(platform: PodPlatform, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+    let cluster = processes::cluster(
+        request,
+        program::find()?,
+        StartedBy::Orchestrator,
+        |system, nodes, home, seed| {
+            LiveCluster::with_platform(platform.running(system.clone()), system, nodes, home, seed)
+        },
+    );
+    cluster.map(Deployed::Cluster)
+}

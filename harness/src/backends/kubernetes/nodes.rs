@@ -1,0 +1,123 @@
+//! Decides where the pods of a system come from, and which workload each node belongs to.
+
+use super::KubernetesOptions;
+use cluster::HarnessError;
+use history::NodeId;
+use live::kubernetes::kubectl::Kubectl;
+use live::kubernetes::{Manifests, PodNode, Pods, Workload, running_workloads};
+use systems::internal::{Description, SystemSpec};
+
+/// Returns the pods of a system, and its nodes. Reference nodes are not listed, since there can be any number of them.
+///
+/// # Errors
+/// If the options do not suit the system, or the pods do not suit its roles.
+pub fn of(
+    options: &KubernetesOptions,
+    kubectl: &Kubectl,
+    system: &SystemSpec,
+) -> Result<(Pods, Vec<PodNode>), HarnessError> {
+    refuse(options, system)?;
+    let SystemSpec::Defined(definition) = system else { return Ok((Pods::Reference, Vec::new())) };
+
+    let (pods, workloads) = match &options.namespace {
+        Some(namespace) => {
+            let workloads = running_workloads(&kubectl.in_namespace(namespace), options.selector.as_deref())?;
+            (Pods::Running(namespace.clone()), workloads)
+        }
+        None => {
+            let of_definition = definition.application().manifests.as_deref().unwrap_or_default();
+            let manifests = Manifests::read(if options.manifests.is_empty() {
+                of_definition
+            } else {
+                &options.manifests
+            })?;
+            let workloads = manifests.workloads();
+            (Pods::Manifests(manifests), workloads)
+        }
+    };
+
+    let names = workload_names(definition, &pods, &workloads);
+    let names =
+        names.map_err(|why| HarnessError::new(format!("find the nodes of {}", definition.name), why))?;
+    Ok((pods, names.into_iter().zip(1..).map(|(name, id)| node(definition, NodeId(id), name)).collect()))
+}
+
+/// Refuses options that contradict each other or the system. It contacts no cluster.
+///
+/// # Errors
+/// If there are such options.
+pub fn refuse(options: &KubernetesOptions, system: &SystemSpec) -> Result<(), HarnessError> {
+    let KubernetesOptions { namespace, selector, manifests, .. } = options;
+    let refused = |why: &str| Err(HarnessError::new(format!("test {} on kubernetes", system.name()), why));
+    let (application, has_manifests) = (system.application(), !manifests.is_empty());
+
+    match (system, namespace) {
+        (_, None) if selector.is_some() => refused(
+            "--selector chooses pods that Tribunal has not created, so you must also name their namespace with --namespace",
+        ),
+        (SystemSpec::Protocol(_), _) if has_manifests || namespace.is_some() => refused(
+            "Tribunal deploys reference nodes itself, in a namespace of its own: remove --manifests and --namespace",
+        ),
+        (SystemSpec::Protocol(_), _) => Ok(()),
+        (_, Some(_)) if has_manifests => refused(
+            "--manifests are applied in a new namespace, and --namespace tests pods that run already: use one of them",
+        ),
+        (_, Some(_)) if selector.is_none() && application.roles.is_empty() => refused(
+            "its definition has no roles that name workloads: choose its pods with --selector, such as app=etcd",
+        ),
+        (_, None) if !has_manifests && application.manifests.as_ref().is_none_or(Vec::is_empty) => refused(
+            "it has no manifests: name them with --manifests FILE, or name the namespace in which its pods run with --namespace",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the name of the workload of each node.
+fn workload_names(
+    definition: &Description,
+    pods: &Pods,
+    workloads: &[Workload],
+) -> Result<Vec<String>, String> {
+    let roles = &definition.application().roles;
+    let known = Vec::from_iter(workloads.iter().map(|workload| &*workload.name)).join(", ");
+    let known = if known.is_empty() { "none" } else { &known };
+
+    if roles.is_empty() {
+        if matches!(pods, Pods::Manifests(_)) && workloads.len() != 1 {
+            return Err(format!(
+                "its definition has no roles, so the manifests must have one StatefulSet or Deployment, but they have {known}; \
+                 `tribunal init --manifests FILE` writes a definition with roles"
+            ));
+        }
+        return Ok(workloads.iter().flat_map(|it| vec![it.name.clone(); it.replicas.into()]).collect());
+    }
+
+    for (role, nodes) in roles.iter() {
+        match (pods, workloads.iter().find(|workload| workload.name == role)) {
+            (Pods::Manifests(manifests), _) if manifests.may_create(role) => {}
+            (_, Some(workload)) if usize::from(workload.replicas) == nodes.len() => {}
+            (_, Some(Workload { replicas, .. })) => {
+                return Err(format!(
+                    "{role} has {replicas} pods, but its role has {} nodes; use --nodes {role}={replicas}",
+                    nodes.len()
+                ));
+            }
+            (_, None) => {
+                return Err(format!(
+                    "no StatefulSet or Deployment is named after the role {role}; workloads: {known}"
+                ));
+            }
+        }
+    }
+    Ok(roles.iter().flat_map(|(role, nodes)| vec![role.to_owned(); nodes.len()]).collect())
+}
+
+fn node(definition: &Description, id: NodeId, workload: String) -> PodNode {
+    let ports = Vec::from_iter(definition.processes_of(id).into_iter().flat_map(|process| process.ports));
+    let of_clients = ports.iter().find(|(name, _)| *name == definition.client.port).map(|(_, port)| *port);
+    PodNode {
+        workload,
+        client_port: of_clients.filter(|_| definition.application().serves_clients(id)),
+        ports: ports.into_iter().map(|(_, port)| port).collect(),
+    }
+}

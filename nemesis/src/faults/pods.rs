@@ -1,0 +1,32 @@
+//! The faults that Kubernetes offers. It replaces the pods by itself, and the repair waits for that.
+
+use crate::description::{Draw, Effect, FaultType, Need, Variant};
+use crate::intent::Intent;
+use history::Rng;
+
+pub const PODS: FaultType = FaultType {
+    needs: &[Need::Majority],
+    variants: &[
+        Variant::new("delete", "the pod is deleted, and has its grace period to exit"),
+        Variant::new("evict", "it is evicted, unless a PodDisruptionBudget forbids that"),
+        Variant::new(
+            "rollout",
+            "all pods of its StatefulSet or Deployment are replaced, as by `kubectl rollout restart`",
+        ),
+        Variant::new("scale", "its StatefulSet or Deployment has one replica less"),
+        Variant::new(
+            "force",
+            "it is deleted without grace, and may still run beside its successor; only if it is named",
+        )
+        .not_in_swarms(),
+    ],
+    draw,
+    ..FaultType::new("pod", Effect::Processes, "Kubernetes terminates pods and replaces them; not in `all`")
+};
+
+fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
+    // A forced deletion breaks the promise of a StatefulSet that each of its pods runs only once.
+    let usual = Vec::from_iter(PODS.variants.iter().filter(|variant| variant.is_in_swarms));
+    let open = || if draw.is_sure { usual.first() } else { rng.pick(&usual) }.copied();
+    draw.intent(draw.given.variant.or_else(open).map_or("", |variant| variant.name))
+}

@@ -1,0 +1,132 @@
+//! Faults of pods, and the nodes that an orchestrator starts again by itself.
+
+use super::{Injector, Mechanism, PendingResult, at_once, conclusion};
+use crate::node::ProcessState;
+use crate::platform::{Disruption, Orchestrator};
+use history::internal::{Evidence, FaultResult, OpenFault};
+use history::{NodeId, fact};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, oneshot};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+pub const PODS: Mechanism =
+    Mechanism { kind: "pod", check: |platform| platform.check_disruptions(), inject, repair };
+
+/// How often nodes that are down are looked at.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The faults of pods and their repairs take turns, in the order of their requests.
+#[derive(Default)]
+pub struct Turns {
+    /// Is closed when the last request is done.
+    last: std::sync::Mutex<Option<oneshot::Receiver<()>>>,
+    /// Held by a repair until the pods are back.
+    settling: Arc<Mutex<()>>,
+}
+
+fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
+    let kind = match fault.variant.as_deref().unwrap_or("delete") {
+        "delete" => Disruption::Delete,
+        "force" => Disruption::Force,
+        "evict" => Disruption::Evict,
+        "rollout" => Disruption::Rollout,
+        "scale" => Disruption::Scale,
+        other => return at_once(FaultResult::Skipped(format!("pods have no fault {other}"))),
+    };
+
+    // Otherwise more pods would be down than the plan says, and a system with enough replicas could be blamed.
+    if injector.pod_turns.settling.try_lock().is_err() {
+        return at_once(FaultResult::Skipped(
+            "the pods of the last fault are still being replaced".to_owned(),
+        ));
+    }
+    let (injector, turn) = (Arc::clone(injector), take_turn(injector));
+    Box::pin(async move {
+        let _turn = turn.await;
+        let result = on_thread(&injector, move |pods| pods.disrupt(kind, &fault.nodes)).await;
+        result.unwrap_or_else(|| FaultResult::Skipped("the nodes are no pods".to_owned()))
+    })
+}
+
+fn repair(injector: &Arc<Injector>) -> PendingResult {
+    let settling = Arc::clone(&injector.pod_turns.settling);
+    let held = Arc::clone(&settling).try_lock_owned().ok();
+    let (injector, turn) = (Arc::clone(injector), take_turn(injector));
+
+    Box::pin(async move {
+        let _turn = turn.await;
+        let _settling = match held {
+            Some(held) => held,
+            None => settling.lock_owned().await,
+        };
+
+        match on_thread(&injector, |pods| pods.settle()).await.unwrap_or(Ok(Vec::new())) {
+            Err(why) => FaultResult::Doubtful(why),
+            Ok(seen) if seen.is_empty() => {
+                FaultResult::Installed(fact!("nothing-to-do", "no pod was being replaced"))
+            }
+            Ok(seen) => {
+                // A killed node is the business of its own repair.
+                let nodes = injector.cluster.members_where(|state| !state.killed);
+                conclusion(seen, await_serving(&injector, &nodes).await.1)
+            }
+        }
+    })
+}
+
+/// Returns a future that waits for all earlier requests. Later ones wait until its output is dropped.
+fn take_turn(injector: &Injector) -> impl Future<Output = oneshot::Sender<()>> + use<> {
+    let (turn, done) = oneshot::channel();
+    let before =
+        injector.pod_turns.last.lock().unwrap_or_else(std::sync::PoisonError::into_inner).replace(done);
+    async move {
+        if let Some(before) = before {
+            let _closed = before.await;
+        }
+        turn
+    }
+}
+
+async fn on_thread<T: Send + 'static>(
+    injector: &Injector,
+    work: impl FnOnce(&dyn Orchestrator) -> T + Send + 'static,
+) -> Option<T> {
+    let hosts = Arc::clone(&injector.cluster.hosts);
+    spawn_blocking(move || hosts.orchestrator().map(work)).await.ok().flatten()
+}
+
+/// Stands for the start of nodes that the orchestrator starts. The result is known when they serve clients.
+pub fn await_start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
+    let (injector, nodes) = (Arc::clone(injector), nodes.to_vec());
+    Box::pin(async move {
+        let (seen, doubts) = await_serving(&injector, &nodes).await;
+        conclusion(seen, doubts)
+    })
+}
+
+/// Returns the evidence for each of these nodes that serves clients in time, and a doubt for each other.
+async fn await_serving(injector: &Injector, nodes: &[NodeId]) -> (Vec<Evidence>, Vec<String>) {
+    let patience = injector.cluster.hosts.orchestrator().map(Orchestrator::patience).unwrap_or_default();
+    let (deadline, mut seen, mut doubts) = (Instant::now() + patience, Vec::new(), Vec::new());
+    let serving = |state: &ProcessState| {
+        state.serving.as_ref().filter(|_| state.runs()).and(state.process.as_ref()).map(|it| it.pid)
+    };
+
+    for (node, process) in nodes.iter().filter_map(|id| injector.cluster.nodes.get_key_value(id)) {
+        while process.state(serving).is_none() && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+        match process.state(serving).map(|pid| pid.as_raw()) {
+            Some(pid) => seen.push(fact!(
+                "started",
+                "Kubernetes has restarted {node}, and process {pid} is ready",
+                node,
+                pid
+            )),
+            None => doubts.push(format!("{node} is not ready after {} s", patience.as_secs())),
+        }
+    }
+    (seen, doubts)
+}

@@ -1,0 +1,118 @@
+//! Lets programs of this machine reach containers that are in another network. Each place there, such as the container of a
+//! node, has a number and gets a loopback address, whose ports lead to its own through the helper.
+
+use super::Helper;
+use super::streams::Streams;
+use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::os::fd::AsRawFd;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+/// The loopback addresses of one run. Their ports are closed when this is dropped.
+pub struct Mirror {
+    streams: Arc<Streams>,
+    /// The two bytes in the middle of the addresses.
+    network: [u8; 2],
+    /// The address that each place has now.
+    places: Arc<Mutex<BTreeMap<u8, IpAddr>>>,
+    /// The listener for each port of a place.
+    listeners: Mutex<BTreeMap<(u8, u16), Arc<TcpListener>>>,
+}
+
+impl Mirror {
+    pub fn new(helper: &Helper) -> Mirror {
+        static RUNS: AtomicU16 = AtomicU16::new(0);
+        // Runs at the same time should differ, and none may get 127.0.0.1.
+        let number = (std::process::id() as u16).wrapping_add(RUNS.fetch_add(257, Ordering::Relaxed));
+        let network = (number | 0x8000).min(0xfeff).to_be_bytes();
+        Mirror {
+            streams: Arc::clone(&helper.shared.streams),
+            network,
+            places: Arc::default(),
+            listeners: Mutex::default(),
+        }
+    }
+
+    /// Leads new connections for a place to this address. Without one they are reset.
+    pub fn lead(&self, place: u8, to: Option<IpAddr>) {
+        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        places.remove(&place);
+        places.extend(to.map(|to| (place, to)));
+    }
+
+    /// Opens the ports of a place under the same numbers. Returns the address for commands, and a reason for each port that
+    /// they cannot use.
+    pub fn show(&self, place: u8, ports: &BTreeSet<u16>) -> (IpAddr, Vec<String>) {
+        let failure = |port: &u16| Some((*port, self.listen(place, *port, *port).err()?));
+        let failures = Vec::from_iter(ports.iter().filter_map(failure));
+
+        // A program that listens on all addresses would get what is meant for the place. TCP never connects to a multicast address.
+        match failures.iter().find(|(_, error)| error.kind() == ErrorKind::AddrInUse) {
+            Some((port, _)) => {
+                let nowhere = Ipv4Addr::new(224, 0, 0, place);
+                (
+                    nowhere.into(),
+                    vec![format!("at any port, because the port {port} is in use on this machine")],
+                )
+            }
+            None => {
+                let reason =
+                    |(port, error): &(u16, io::Error)| format!("at the port {port} ({})", error.kind());
+                (self.address(place).into(), failures.iter().map(reason).collect())
+            }
+        }
+    }
+
+    /// Returns an address of this machine that leads to a port of a place.
+    pub fn entrance(&self, place: u8, port: u16) -> io::Result<SocketAddr> {
+        self.listen(place, 0, port)
+    }
+
+    fn address(&self, place: u8) -> Ipv4Addr {
+        Ipv4Addr::new(127, self.network[0], self.network[1], place)
+    }
+
+    /// Listens at this port of a place's loopback address, unless some port leads to its port `to` already.
+    fn listen(&self, place: u8, port: u16, to: u16) -> io::Result<SocketAddr> {
+        let mut listeners = self.listeners.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(listener) = listeners.get(&(place, to)) {
+            return listener.local_addr();
+        }
+
+        let listener = Arc::new(TcpListener::bind((self.address(place), port))?);
+        let (accepting, streams) = (Arc::clone(&listener), Arc::clone(&self.streams));
+        let places = Arc::clone(&self.places);
+        let address = move || places.lock().unwrap_or_else(PoisonError::into_inner).get(&place).copied();
+        thread::Builder::new().spawn(move || {
+            loop {
+                match accepting.accept() {
+                    Ok((socket, _)) => match address() {
+                        Some(address) => streams.forward(socket, SocketAddr::new(address, to)),
+                        None => drop(setsockopt(
+                            &socket,
+                            sockopt::Linger,
+                            &nix::libc::linger { l_onoff: 1, l_linger: 0 },
+                        )),
+                    },
+                    // The listener is shut down.
+                    Err(error) if error.kind() == ErrorKind::InvalidInput => return,
+                    Err(_) => thread::sleep(Duration::from_millis(10)),
+                }
+            }
+        })?;
+        listeners.entry((place, to)).or_insert(listener).local_addr()
+    }
+}
+
+impl Drop for Mirror {
+    fn drop(&mut self) {
+        for listener in self.listeners.get_mut().unwrap_or_else(PoisonError::into_inner).values() {
+            let _closed = shutdown(listener.as_raw_fd(), Shutdown::Both);
+        }
+    }
+}

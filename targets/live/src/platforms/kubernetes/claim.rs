@@ -1,0 +1,66 @@
+//! The duty of a run to remove its footprint, on every way out.
+
+use super::footprint::Footprint;
+use super::lock::locked;
+use super::logs;
+use super::watch::Watch;
+use crate::controller_pipe::Warden;
+use cluster::HarnessError;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+/// Removes the footprint when it is released or dropped. Its warden does that if this process is killed.
+pub struct Claim {
+    pub footprint: Footprint,
+    /// The directory with those of the nodes.
+    pub logs: PathBuf,
+    watch: Option<Arc<Watch>>,
+    /// `None` after the release.
+    warden: Mutex<Option<Warden>>,
+}
+
+impl Claim {
+    /// Must be called before the run creates anything.
+    pub fn new(footprint: Footprint, warden: Warden, logs: PathBuf) -> Claim {
+        footprint.record();
+        Claim { footprint, logs, watch: None, warden: Mutex::new(Some(warden)) }
+    }
+
+    /// Returns the watch of the namespace, which ends with the claim.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn watch(&mut self) -> Result<Arc<Watch>, HarnessError> {
+        let watch = self.watch.clone().map_or_else(|| Watch::start(&self.footprint.kubectl), Ok)?;
+        Ok(Arc::clone(self.watch.insert(watch)))
+    }
+
+    /// Keeps the logs and events that would vanish, and removes the footprint.
+    ///
+    /// # Errors
+    /// If something is left: what, and how to remove it.
+    pub fn release(&self) -> Result<(), String> {
+        let Some(warden) = locked(&self.warden).take() else { return Ok(()) };
+        if let Some(watch) = &self.watch {
+            watch.end();
+            if let Err(why) = logs::keep_the_rest(&self.footprint, &self.logs, watch) {
+                tracing::warn!("the run directory lacks events of Kubernetes: {why}");
+            }
+        }
+
+        // After a failure, the warden tries again when this process has ended.
+        self.footprint
+            .remove()
+            .map_err(|error| format!("{error}; `{}` tries again", self.footprint.clean_command()))?;
+        warden.stop();
+        Ok(())
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        if let Err(left) = self.release() {
+            tracing::error!("{left}");
+        }
+    }
+}

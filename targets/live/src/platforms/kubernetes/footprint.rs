@@ -1,0 +1,190 @@
+//! What a run creates and changes in a cluster, and its removal: at the end of the run, by its warden, or by `tribunal clean`.
+//!
+//! All of it has the label `tribunal` with the id of the run, and nothing else is ever removed.
+
+use super::kubectl::Kubectl;
+use super::objects::{Pod, list, name, text};
+use crate::run_id::{LABEL, RunId};
+use cluster::HarnessError;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::{env, fs};
+
+/// The label of a workload that is scaled down. Its value is the number of replicas to restore.
+pub const REPLICAS: &str = "tribunal-replicas";
+/// The end of the name of the pod that opens the connections of clients. It runs for as long as its controller.
+pub const RELAY: &str = "clients";
+
+/// Where a run is. It has created the namespace if that is named after it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Footprint {
+    pub kubectl: Kubectl,
+    /// The id of the run.
+    pub run: String,
+    /// The variable `KUBECONFIG`. With other files, the context may be that of another cluster.
+    configuration: Option<String>,
+}
+
+impl Footprint {
+    pub fn new(kubectl: Kubectl, run: String) -> Footprint {
+        Footprint { kubectl, run, configuration: env::var("KUBECONFIG").ok() }
+    }
+
+    pub fn owns_namespace(&self) -> bool {
+        self.kubectl.namespace() == self.run
+    }
+
+    /// Returns the metadata of an object of the run.
+    pub fn metadata(&self, name: &str) -> Value {
+        json!({"name": name, "labels": {LABEL: self.run, "app.kubernetes.io/managed-by": "tribunal"}})
+    }
+
+    /// Notes the run on this machine, so that `tribunal clean` finds it without options.
+    pub fn record(&self) {
+        let written = records().map(|directory| {
+            fs::create_dir_all(&directory)
+                .and_then(|()| fs::write(directory.join(&self.run), json!(self).to_string()))
+        });
+        if let Some(Err(why)) = written {
+            tracing::debug!("cannot note the run for `tribunal clean`: {why}");
+        }
+    }
+
+    /// Returns the command that removes what is left of the run.
+    pub fn clean_command(&self) -> String {
+        let context = self.kubectl.context().map(|context| format!(" --kube-context {context}"));
+        let namespace =
+            (!self.owns_namespace()).then(|| format!(" --namespace {}", self.kubectl.namespace()));
+        format!("tribunal clean{}{}", context.unwrap_or_default(), namespace.unwrap_or_default())
+    }
+
+    /// Removes what the run has created, and restores what it has scaled down. It does not wait until the pods are gone.
+    ///
+    /// # Errors
+    /// If the cluster refuses.
+    pub fn remove(&self) -> Result<(), HarnessError> {
+        let (doing, own) =
+            (format!("clean up in {}", self.kubectl.place()), format!("--selector={LABEL}={}", self.run));
+        let delete =
+            |what: &[&str]| self.kubectl.text(&doing, &[&["delete", "--wait=false"], what].concat(), "");
+
+        if self.owns_namespace() {
+            // The name alone proves that it is this run's: it has the start time of the controller.
+            if !delete(&["--ignore-not-found", "namespace", &self.run])?.is_empty() {
+                // The next run should not compete with pods that take their time to exit.
+                let _gone_later = delete(&["pods", "--all", "--now"]);
+            }
+        } else {
+            let restored = self.restore_replicas();
+            delete(&["pods", &own]).and(restored)?;
+        }
+
+        let _unrecorded = records().map(|directory| fs::remove_file(directory.join(&self.run)));
+        Ok(())
+    }
+
+    /// Gives the workloads that the run has scaled down their replicas again.
+    ///
+    /// # Errors
+    /// If the cluster refuses.
+    pub fn restore_replicas(&self) -> Result<(), HarnessError> {
+        for workload in scaled(&self.kubectl, &format!("{LABEL}={}", self.run))? {
+            let (metadata, now) = (&workload["metadata"], workload["spec"]["replicas"].as_u64().unwrap_or(1));
+            let before = text(&metadata["labels"][REPLICAS]).parse::<u64>().ok();
+            // Another number is the later decision of a user.
+            let replicas = before.filter(|before| *before == now + 1).unwrap_or(now);
+
+            let labels = json!({LABEL: null, REPLICAS: null});
+            let patch = json!({"metadata": {"uid": metadata["uid"], "labels": labels}, "spec": {"replicas": replicas}});
+            let resource = format!("{}.apps/{}", text(&workload["kind"]).to_lowercase(), name(&workload));
+            let doing = format!("restore the replicas of {resource} in {}", self.kubectl.place());
+            self.kubectl.text(
+                &doing,
+                &["patch", &resource, "--type=merge", &format!("--patch={patch}")],
+                "",
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the controller has ended. For one on another machine, the pod of its clients shows that.
+    fn is_over(&self) -> bool {
+        let relay = || self.kubectl.json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "");
+        RunId::parse(&self.run)
+            .is_some_and(|run| run.is_over() || relay().is_ok_and(|pod| Pod::of(&pod).has_ended))
+    }
+
+    fn clean(&self) -> Result<String, HarnessError> {
+        let what = if self.owns_namespace() {
+            "removed the".to_owned()
+        } else {
+            format!("removed what {} has left in", self.run)
+        };
+        self.remove().map(|()| format!("{what} {}", self.kubectl.place()))
+    }
+}
+
+/// Returns the workloads with this label that are scaled down. A user who may not list them has scaled none.
+fn scaled(kubectl: &Kubectl, label: &str) -> Result<Vec<Value>, HarnessError> {
+    let arguments = ["get", "statefulsets.apps,deployments.apps", &format!("--selector={label},{REPLICAS}")];
+    match kubectl.json(&format!("list the workloads in {}", kubectl.place()), &arguments, "") {
+        Err(error) if error.why.contains("(Forbidden)") => Ok(Vec::new()),
+        other => Ok(list(&other?["items"]).cloned().collect()),
+    }
+}
+
+fn records() -> Option<PathBuf> {
+    let directory = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = directory("XDG_STATE_HOME").or_else(|| Some(directory("HOME")?.join(".local/state")))?;
+    Some(state.join("tribunal/kubernetes"))
+}
+
+/// Cleans up after the ended runs of this user on this machine. Returns a line for each. Without any, no cluster is contacted.
+pub fn clean_recorded() -> Vec<Result<String, HarnessError>> {
+    let files = records().and_then(|directory| fs::read_dir(directory).ok()).into_iter().flatten().flatten();
+    let recorded =
+        files.filter_map(|file| serde_json::from_slice::<Footprint>(&fs::read(file.path()).ok()?).ok());
+    let ended = recorded.filter(|footprint| RunId::parse(&footprint.run).is_some_and(RunId::is_over));
+
+    let clean = |footprint: Footprint| {
+        let record = records().unwrap_or_default().join(&footprint.run);
+        let give_up = format!("If that cluster is gone, delete {}.", record.display());
+        if footprint.configuration == env::var("KUBECONFIG").ok() {
+            return footprint.clean().map_err(|error| error.advise(give_up));
+        }
+        let why = format!("its run had KUBECONFIG={}", footprint.configuration.unwrap_or_default());
+        let error = HarnessError::new(format!("clean up in {}", footprint.kubectl.place()), why);
+        Err(error.advise(format!("Set that, and repeat the command. {give_up}")))
+    };
+    ended.map(clean).collect()
+}
+
+/// Cleans up after the ended runs of any machine: those with namespaces of their own, or those in the given one. Returns a line for each.
+///
+/// # Errors
+/// If the cluster cannot be searched.
+pub fn clean_context(
+    kubectl: &Kubectl,
+    namespace: Option<&str>,
+) -> Result<Vec<Result<String, HarnessError>>, HarnessError> {
+    let labelled = |kubectl: &Kubectl, kind: &str| {
+        let found = kubectl.json(
+            &format!("list the {kind} of runs"),
+            &["get", kind, &format!("--selector={LABEL}")],
+            "",
+        )?;
+        let stays = |object: &&Value| object["metadata"]["deletionTimestamp"].is_null();
+        Ok::<_, HarnessError>(Vec::from_iter(list(&found["items"]).filter(stays).cloned()))
+    };
+    let run = |object: &Value| text(&object["metadata"]["labels"][LABEL]).to_owned();
+
+    let runs: BTreeSet<String> = match namespace.map(|namespace| kubectl.in_namespace(namespace)) {
+        Some(there) => labelled(&there, "pods")?.iter().chain(&scaled(&there, LABEL)?).map(run).collect(),
+        None => labelled(kubectl, "namespaces")?.iter().filter(|it| name(it) == run(it)).map(run).collect(),
+    };
+    let footprints =
+        runs.into_iter().map(|run| Footprint::new(kubectl.in_namespace(namespace.unwrap_or(&run)), run));
+    Ok(footprints.filter(Footprint::is_over).map(|footprint| footprint.clean()).collect())
+}

@@ -1,0 +1,148 @@
+//! The pods that a run adds: the relay, from which clients connect, and a privileged helper on each machine that has nodes.
+
+use super::footprint::{Footprint, RELAY};
+use super::objects::{self, Pod};
+use super::programs::{COMMAND, LEASE};
+use super::roster::Roster;
+use super::startup;
+use super::watch::Watch;
+use crate::platforms::containers::helper::Helper;
+use crate::platforms::containers::site::SiteRequest;
+use cluster::HarnessError;
+use serde_json::{Value, json};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::thread::{self, sleep};
+use std::time::Duration;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// The user and the group of pods without rights: `nobody`.
+pub const USER: u32 = 65534;
+
+/// How a run makes its pods.
+#[derive(Debug, Clone)]
+pub struct HelperPods {
+    pub footprint: Footprint,
+    /// An image with `tribunal` in its `PATH`.
+    pub image: String,
+    pub pull_secrets: Vec<String>,
+    /// How long a pod may take to start.
+    pub patience: Duration,
+}
+
+/// Returns the rights of a container that meets the Pod Security Standard `restricted`.
+pub fn without_rights() -> Value {
+    json!({
+        "runAsNonRoot": true,
+        "runAsUser": USER,
+        "runAsGroup": USER,
+        "allowPrivilegeEscalation": false,
+        "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"},
+    })
+}
+
+impl HelperPods {
+    /// Returns the helper for a machine, or without one the relay.
+    pub fn manifest(&self, machine: Option<&str>) -> Value {
+        let what =
+            machine.map_or(RELAY.to_owned(), |machine| format!("{:08x}", xxh3_64(machine.as_bytes()) >> 32));
+        let mut pod = json!({
+            "apiVersion": "v1",
+            "kind": "Pod",
+            "metadata": self.footprint.metadata(&format!("{}-{what}", self.footprint.run)),
+            "spec": {
+                "restartPolicy": "Never",
+                "automountServiceAccountToken": false,
+                "enableServiceLinks": false,
+                "imagePullSecrets": Vec::from_iter(self.pull_secrets.iter().map(|name| json!({"name": name}))),
+                "containers": [{
+                    "name": "tribunal",
+                    "image": self.image,
+                    "command": ["tribunal", COMMAND, "serve"],
+                    "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}},
+                    "securityContext": without_rights(),
+                }],
+            },
+        });
+        let component = if machine.is_some() { "helper" } else { RELAY };
+        pod["metadata"]["labels"]["app.kubernetes.io/name"] = format!("tribunal-{component}").into();
+
+        if let Some(machine) = machine {
+            let spec = &mut pod["spec"];
+            (spec["nodeName"], spec["hostPID"]) = (machine.into(), true.into());
+            spec["tolerations"] = json!([{"operator": "Exists"}]);
+            spec["containers"][0]["securityContext"] = json!({"privileged": true, "runAsUser": 0});
+        }
+        pod
+    }
+
+    /// Creates the helper for a machine or the relay, and connects to it. Returns it with its address.
+    ///
+    /// # Errors
+    /// If it does not start, or has another version.
+    pub fn start(&self, machine: Option<&str>, watch: &Watch) -> Result<(Arc<Helper>, IpAddr), HarnessError> {
+        let (kubectl, manifest) = (&self.footprint.kubectl, self.manifest(machine));
+        let name = objects::name(&manifest);
+        let doing = format!("start the pod {name}");
+        self.create(&doing, &manifest.to_string()).map_err(|error| match machine {
+            Some(_) => {
+                error.advise("With --unprivileged, a run needs no helper, and has only the fault `pod`.")
+            }
+            None => error,
+        })?;
+
+        let address = |pod: &Pod| pod.running().and(pod.addresses.first().copied());
+        let started = |roster: &Roster| roster.pods().find(|pod| pod.name == name).and_then(address);
+        let wanted =
+            startup::Wanted { patience: self.patience, concerns: &|pod| pod.name == name, is_tribunal: true };
+        let address =
+            wanted.wait(kubectl, watch, |roster| started(roster).ok_or(format!("{name} does not run")))?;
+
+        let command = kubectl.command(&[
+            "exec",
+            "--stdin",
+            name,
+            "--container=tribunal",
+            "--",
+            "tribunal",
+            COMMAND,
+            "connect",
+        ]);
+        let helper = Arc::new(Helper::connect(command).map_err(|why| HarnessError::new(&doing, why))?);
+        let version =
+            helper.ask::<String>(&SiteRequest::Version).map_err(|why| HarnessError::new(&doing, why))?;
+        if version != env!("CARGO_PKG_VERSION") {
+            let error = HarnessError::new(doing, format!("its image has Tribunal {version}"));
+            return Err(error.advise(startup::OWN_IMAGE));
+        }
+
+        keep_alive(&helper);
+        Ok((helper, address))
+    }
+
+    fn create(&self, doing: &str, manifest: &str) -> Result<(), HarnessError> {
+        let create =
+            || self.footprint.kubectl.text(doing, &["create", "--validate=false", "--filename=-"], manifest);
+        for _ in 0..20 {
+            match create() {
+                // A new namespace gets it after a moment.
+                Err(error) if error.why.contains("serviceaccount \"default\" not found") => {
+                    sleep(Duration::from_millis(500))
+                }
+                other => return other.map(drop),
+            }
+        }
+        create().map(drop)
+    }
+}
+
+/// Renews the lease of a helper for as long as it is in use.
+fn keep_alive(helper: &Arc<Helper>) {
+    let helper = Arc::downgrade(helper);
+    thread::spawn(move || {
+        while helper.upgrade().is_some_and(|helper| helper.execute(&SiteRequest::Version).is_ok()) {
+            sleep(LEASE / 10);
+        }
+    });
+}

@@ -1,0 +1,395 @@
+//! The pods of a run as the hosts of its cluster.
+
+use super::claim::Claim;
+use super::disruptions::Disruptions;
+use super::helper_pods::HelperPods;
+use super::lock::locked;
+use super::logs::Logs;
+use super::machines::Machines;
+use super::objects::Pod;
+use super::processes::Processes;
+use super::services::{self, Service};
+use crate::control::namespaces::NamespaceRequest;
+use crate::control::node_control::NodeControl;
+use crate::network::Network;
+use crate::platform::{ChildProcess, Disruption, Endpoint, Hosts, Orchestrator, PORTS, Placement};
+use crate::platforms::containers::helper::{Helper, Mirror, report_loss};
+use crate::platforms::containers::site::SiteRequest;
+use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig};
+use history::NodeId;
+use history::internal::{Evidence, FaultResult};
+use nix::sys::signal::Signal;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::process::Command;
+use std::sync::{Arc, Mutex, Weak};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc::UnboundedSender;
+
+/// How often changes of pods are passed on, and a pod that is not ready is looked at.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long after their pods the Services may take to accept connections.
+const SERVICE_TIME: Duration = Duration::from_secs(5);
+
+/// What a node is on Kubernetes.
+#[derive(Debug, Clone)]
+pub struct PodNode {
+    /// The name of the StatefulSet, the Deployment or the other owner of its pods.
+    pub workload: String,
+    /// The port to which clients connect, if they do.
+    pub client_port: Option<u16>,
+    /// The ports that commands may use, beside those that the pod declares.
+    pub ports: BTreeSet<u16>,
+}
+
+/// What the hosts need to know about their run.
+pub struct Setting {
+    pub helpers: HelperPods,
+    pub is_privileged: bool,
+    pub nodes: BTreeMap<NodeId, PodNode>,
+    /// The address of the Service of each reference node; `None` for other systems.
+    pub own_services: Option<BTreeMap<NodeId, IpAddr>>,
+    /// The name of the Service through which clients connect.
+    pub service: Option<String>,
+    /// The seed for link faults.
+    pub seed: u64,
+}
+
+/// The pods of a running cluster.
+pub struct PodHosts {
+    this: Weak<PodHosts>,
+    setting: Setting,
+    processes: Arc<Processes>,
+    disruptions: Disruptions,
+    /// The pod from which clients connect, and the ports of this machine that lead there.
+    relay: Arc<Helper>,
+    mirror: Mirror,
+    /// The address that commands get for each node. It stays when the pod is replaced.
+    shown: BTreeMap<NodeId, IpAddr>,
+    /// The Service of the clients: its address, and the port of this machine for it.
+    front: Option<(SocketAddr, SocketAddr)>,
+    environment: Vec<(String, String)>,
+    /// The nodes whose present processes are ready.
+    ready: Mutex<BTreeSet<NodeId>>,
+    claim: Claim,
+}
+
+impl PodHosts {
+    /// Takes over the pods, which must have their seats. `relay` is the pod of the clients, with its address.
+    ///
+    /// # Errors
+    /// If a helper does not start, or a Service or a port of this machine is missing.
+    pub fn new(
+        mut claim: Claim,
+        (relay, clients): (Arc<Helper>, IpAddr),
+        setting: Setting,
+    ) -> Result<Arc<PodHosts>, HarnessError> {
+        let (watch, footprint) = (claim.watch()?, claim.footprint.clone());
+        let machines =
+            Machines::new(setting.is_privileged.then(|| setting.helpers.clone()), setting.seed, clients);
+        let pods: BTreeMap<NodeId, Pod> = setting
+            .nodes
+            .keys()
+            .filter_map(|node| Some((*node, watch.roster().pod(*node)?.clone())))
+            .collect();
+        pods.values().try_for_each(|pod| machines.helper(&pod.machine, &watch).map(drop))?;
+
+        let mirror = Mirror::new(&relay);
+        let shown = show(&mirror, &setting.nodes, &pods);
+        let all = if setting.own_services.is_some() { Vec::new() } else { Service::all(&footprint.kubectl)? };
+        let mut environment = services::open(&all, &mirror)
+            .map_err(|why| HarnessError::new("open ports for the Services", why))?;
+        environment.push(("TRIBUNAL_NAMESPACE".to_owned(), footprint.kubectl.namespace().to_owned()));
+        environment.extend(
+            footprint
+                .kubectl
+                .context()
+                .map(|context| ("TRIBUNAL_KUBE_CONTEXT".to_owned(), context.to_owned())),
+        );
+        let front =
+            setting.service.as_ref().map(|name| front(name, &all, &setting.nodes, &mirror)).transpose()?;
+
+        let mut logs = Logs::new(&footprint, claim.logs.clone(), &watch);
+        let hosts = Arc::new_cyclic(|this| PodHosts {
+            this: this.clone(),
+            disruptions: Disruptions::new(footprint.clone(), Arc::clone(&watch), setting.helpers.patience),
+            processes: Arc::new(Processes::new(Arc::clone(&watch), machines)),
+            ready: Mutex::default(),
+            setting,
+            relay,
+            mirror,
+            shown,
+            front,
+            environment,
+            claim,
+        });
+
+        let following = Arc::downgrade(&hosts);
+        thread::spawn(move || {
+            while following.upgrade().map(|hosts| hosts.follow(&mut logs)).is_some() {
+                sleep(POLL_INTERVAL);
+            }
+        });
+
+        // A new Service leads to its pods a moment after they are ready. One may also have none.
+        let begin = Instant::now();
+        for service in all.iter().filter(|_| footprint.owns_namespace()) {
+            while !hosts.connects(SocketAddr::new(service.address, service.ports[0].number))
+                && begin.elapsed() < SERVICE_TIME
+            {
+                sleep(POLL_INTERVAL);
+            }
+        }
+        Ok(hosts)
+    }
+
+    fn pod(&self, node: NodeId) -> Option<Pod> {
+        self.processes.watch.roster().pod(node).cloned()
+    }
+
+    /// Passes on the present pods to the mirror, the helpers and the logs.
+    fn follow(&self, logs: &mut Logs) {
+        if self.processes.watch.is_over() {
+            return;
+        }
+        // The loss of a helper ends the run.
+        let _lost = self.publish_addresses();
+        for (node, pod) in self.shown.keys().filter_map(|node| Some((*node, self.pod(*node)?))) {
+            logs.follow(node, &pod);
+        }
+    }
+
+    /// The address of a pod that is gone may become that of a stranger, so it is withdrawn at once.
+    fn publish_addresses(&self) -> Result<(), String> {
+        let of_node = |node: &NodeId| {
+            let addresses = self.pod(*node).map(|pod| pod.addresses).unwrap_or_default();
+            self.mirror.lead(node.0 as u8, addresses.first().copied());
+
+            // Replies through a Service have its address.
+            let service = self.setting.own_services.as_ref().and_then(|services| services.get(node));
+            (*node, addresses.iter().chain(service).copied().collect())
+        };
+        self.processes.machines.readdress(|| self.shown.keys().map(of_node).collect())
+    }
+
+    fn client_port(&self, node: NodeId) -> Option<u16> {
+        self.setting
+            .own_services
+            .as_ref()
+            .map(|_| PORTS.clients)
+            .or_else(|| self.setting.nodes.get(&node)?.client_port)
+    }
+
+    fn connects(&self, server: SocketAddr) -> bool {
+        self.relay.ask(&SiteRequest::Connects(server)).unwrap_or(false)
+    }
+
+    /// Returns whether the pod of a node accepts connections at its port for clients, if it has one.
+    fn listens(&self, node: NodeId) -> bool {
+        let Some(address) = self.pod(node).and_then(|pod| pod.addresses.first().copied()) else {
+            return false;
+        };
+        self.client_port(node).is_none_or(|port| self.connects(SocketAddr::new(address, port)))
+    }
+
+    fn loss(&self) -> Option<String> {
+        let Processes { watch, machines, .. } = &*self.processes;
+        watch.loss().or_else(|| self.relay.loss()).or_else(|| machines.loss()).filter(|_| !watch.is_over())
+    }
+}
+
+/// Opens the ports of each node on this machine, and returns its address here.
+fn show(
+    mirror: &Mirror,
+    nodes: &BTreeMap<NodeId, PodNode>,
+    pods: &BTreeMap<NodeId, Pod>,
+) -> BTreeMap<NodeId, IpAddr> {
+    let (mut shown, mut closed) = (BTreeMap::new(), BTreeSet::new());
+    for (node, PodNode { workload, ports, .. }) in nodes {
+        let declared = pods.get(node).into_iter().flat_map(|pod| &pod.ports);
+        let (address, reasons) = mirror.show(node.0 as u8, &ports.iter().chain(declared).copied().collect());
+        closed.extend(reasons.iter().map(|reason| format!("{workload} {reason}")));
+        shown.insert(*node, address);
+    }
+
+    if !closed.is_empty() {
+        tracing::warn!(
+            "commands and client programs must use Services to reach {}",
+            Vec::from_iter(closed).join(", and ")
+        );
+    }
+    shown
+}
+
+/// Returns the address of the clients' Service, and the one of this machine that leads there.
+fn front(
+    name: &str,
+    all: &[Service],
+    nodes: &BTreeMap<NodeId, PodNode>,
+    mirror: &Mirror,
+) -> Result<(SocketAddr, SocketAddr), HarnessError> {
+    let failed = |why: String| HarnessError::new(format!("use service = {name:?} in [client]"), why);
+    let index = all.iter().position(|service| service.name == name);
+    let (index, place) = index.zip(index.and_then(services::place)).ok_or_else(|| {
+        let known = Vec::from_iter(all.iter().map(|service| &*service.name)).join(", ");
+        failed(format!("there is no such Service with an address of its own; Services: {known}"))
+    })?;
+
+    let of_pods = nodes.values().find_map(|node| node.client_port).unwrap_or_default();
+    let port = all[index]
+        .port_for(of_pods)
+        .ok_or_else(|| failed(format!("none of its ports has the targetPort {of_pods}")))?;
+    let entrance = mirror.entrance(place, port).map_err(|why| failed(why.to_string()))?;
+    Ok((SocketAddr::new(all[index].address, port), entrance))
+}
+
+impl Hosts for PodHosts {
+    fn node_control(self: Arc<Self>) -> Arc<dyn NodeControl> {
+        Arc::clone(&self.processes) as Arc<dyn NodeControl>
+    }
+
+    fn orchestrator(&self) -> Option<&dyn Orchestrator> {
+        Some(self)
+    }
+
+    fn placement(&self, node: NodeId) -> Placement {
+        let peers = self.shown.iter().filter(|(peer, _)| **peer != node);
+        let peers = peers.map(|(peer, address)| (*peer, SocketAddr::new(*address, PORTS.peers)));
+        Placement { peers: peers.collect(), listen: self.shown[&node], ports: PORTS, parent: 0 }
+    }
+
+    fn spawn(&self, node: NodeId, _: Command) -> io::Result<Box<dyn ChildProcess>> {
+        locked(&self.ready).remove(&node);
+        let (processes, patience) = (&self.processes, self.setting.helpers.patience);
+        let pod = processes.watch.wait(patience, |roster| processes.new_container(roster, node));
+        let pod = pod.ok_or_else(|| io::Error::other("its pod does not run"))?;
+
+        let process = self.publish_addresses().and_then(|()| processes.take_over(node, &pod));
+        Ok(Box::new(process.map_err(io::Error::other)?))
+    }
+
+    fn fetch_ready_file(&self, config: &NodeConfig) -> io::Result<()> {
+        match self.pod(config.node).is_some_and(|pod| pod.is_ready) && self.listens(config.node) {
+            true => drop(locked(&self.ready).insert(config.node)),
+            false => sleep(POLL_INTERVAL),
+        }
+        Ok(())
+    }
+
+    fn known_addresses(&self, node: NodeId) -> Option<Addresses> {
+        let clients = SocketAddr::new(self.shown[&node], self.client_port(node).unwrap_or_default());
+        let control = match self.setting.own_services {
+            Some(_) => self.mirror.entrance(node.0 as u8, PORTS.control).ok()?,
+            None => clients,
+        };
+        locked(&self.ready).contains(&node).then_some(Addresses { peers: clients, clients, control })
+    }
+
+    /// Kubernetes tells the nodes where their peers are.
+    fn set_peer_address(&self, _: NodeId, _: Option<SocketAddr>) {}
+
+    fn open_endpoint(&self, at: SocketAddr) -> io::Result<Endpoint> {
+        let shown = self.shown.iter().find(|(_, address)| **address == at.ip()).map(|(node, _)| *node);
+        let has_address = |node: &NodeId| self.pod(*node).is_some_and(|pod| pod.addresses.contains(&at.ip()));
+        let node =
+            shown.or_else(|| self.shown.keys().copied().find(has_address)).ok_or(io::ErrorKind::NotFound)?;
+
+        let front = self.front.filter(|_| shown.is_some()).map(|(_, entrance)| entrance);
+        Ok(Endpoint {
+            address: front.map_or_else(|| self.mirror.entrance(node.0 as u8, at.port()), Ok)?,
+            proxy: None,
+        })
+    }
+
+    fn address_for_commands(&self, node: NodeId) -> Option<IpAddr> {
+        self.shown.get(&node).copied()
+    }
+
+    fn report_lost_hosts(&self, lost: UnboundedSender<NodeId>) {
+        let (hosts, node) = (self.this.clone(), self.shown.keys().next().copied().unwrap_or(NodeId(1)));
+        report_loss(node, lost, move || hosts.upgrade().map(|hosts| hosts.loss().is_some()));
+    }
+
+    fn is_connected(&self, _: NodeId) -> bool {
+        self.loss().is_none()
+    }
+
+    fn reconnect(&self, _: NodeId) -> Result<(), HarnessError> {
+        Err(HarnessError::new("go on with the pods", self.loss().unwrap_or_default()))
+    }
+
+    fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
+        // The kubelet reports an exit about two seconds late.
+        Some((Signal::SIGTERM, self.pod(node)?.grace + Duration::from_secs(3)))
+    }
+
+    /// Nothing but a bug ends a reference node.
+    fn restarts(&self, _: NodeId, _: bool) -> bool {
+        self.setting.own_services.is_none()
+    }
+
+    fn network(&self) -> &dyn Network {
+        &self.processes.machines
+    }
+
+    fn in_namespaces(&self, request: &NamespaceRequest) -> Option<Result<serde_json::Value, String>> {
+        Some(self.processes.machines.in_namespaces(request))
+    }
+
+    fn has_name_server(&self) -> bool {
+        true
+    }
+
+    fn observe_clocks(&self, node: NodeId) -> Option<ClockTimes> {
+        let (wall_ns, monotonic_ns) =
+            self.processes.machines.ask::<Option<_>>(node, &SiteRequest::Clocks(node)).ok()??;
+        Some(ClockTimes { wall_ns, monotonic_ns })
+    }
+
+    fn has_own_cgroups(&self) -> bool {
+        true
+    }
+
+    fn are_external(&self) -> bool {
+        true
+    }
+
+    /// All nodes are detached together.
+    fn detach(&self, _: NodeId) {
+        self.processes.watch.end();
+    }
+
+    fn clean_up(&self) -> Result<(), String> {
+        self.processes.machines.close();
+        self.relay.close();
+        self.claim.release()
+    }
+}
+
+impl Orchestrator for PodHosts {
+    fn has_new_process(&self, node: NodeId) -> bool {
+        self.processes.new_container(&self.processes.watch.roster(), node).is_some()
+    }
+
+    fn accepts_clients(&self, node: NodeId) -> bool {
+        self.front.map_or_else(|| self.listens(node), |(service, _)| self.connects(service))
+    }
+
+    fn patience(&self) -> Duration {
+        self.setting.helpers.patience
+    }
+
+    fn environment(&self) -> Vec<(String, String)> {
+        self.environment.clone()
+    }
+
+    fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult {
+        self.disruptions.inject(kind, nodes)
+    }
+
+    fn settle(&self) -> Result<Vec<Evidence>, String> {
+        self.disruptions.settle()
+    }
+}

@@ -1,0 +1,134 @@
+//! Keeps the logs of pods and the events of Kubernetes in the run directory.
+
+use super::footprint::Footprint;
+use super::kubectl::Kubectl;
+use super::objects::{Pod, explanation, list, text};
+use super::watch::Watch;
+use crate::node::LOG;
+use history::NodeId;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
+
+/// The name of the file with the events of a node's pods, beside its log, and of that with the other events, above it.
+const EVENTS: &str = "events.log";
+
+/// The commands that append the output of containers to the logs of their nodes. They end with the thread that has started them.
+pub struct Logs {
+    kubectl: Kubectl,
+    /// The directory with those of the nodes.
+    directory: PathBuf,
+    /// The containers that ran before the run. Their earlier output is none of its business.
+    earlier: BTreeSet<String>,
+    followed: BTreeSet<String>,
+    commands: Vec<Child>,
+}
+
+impl Logs {
+    pub fn new(footprint: &Footprint, directory: PathBuf, watch: &Watch) -> Logs {
+        let roster = watch.roster();
+        let containers =
+            roster.pods().filter(|_| !footprint.owns_namespace()).flat_map(|pod| &pod.containers);
+        let earlier = containers.map(|container| container.id.clone()).collect();
+        Logs {
+            kubectl: footprint.kubectl.clone(),
+            directory,
+            earlier,
+            followed: BTreeSet::new(),
+            commands: Vec::new(),
+        }
+    }
+
+    /// Follows those containers of a node's pod that are new.
+    pub fn follow(&mut self, node: NodeId, pod: &Pod) {
+        self.commands.retain_mut(|command| matches!(command.try_wait(), Ok(None)));
+
+        for container in pod.containers.iter().filter(|container| !container.id.is_empty()) {
+            if self.followed.insert(container.id.clone()) {
+                let mut options = vec![format!("--container={}", container.name)];
+                options.extend(self.earlier.contains(&container.id).then(|| "--tail=0".to_owned()));
+                options.extend((pod.containers.len() > 1).then(|| "--prefix".to_owned()));
+                match self.start(node, &pod.name, &options) {
+                    Ok(command) => self.commands.push(command),
+                    Err(why) => tracing::warn!("cannot keep the log of the pod {}: {why}", pod.name),
+                }
+            }
+        }
+    }
+
+    fn start(&self, node: NodeId, pod: &str, options: &[String]) -> io::Result<Child> {
+        let log = append(&self.directory.join(node.to_string()).join(LOG))?;
+        let mut command = self.kubectl.command(&["logs", "--follow", pod]);
+        // Its own errors, as for a pod that has just gone, are no lines of the node.
+        command.args(options).process_group(0).stdin(Stdio::null()).stdout(log).stderr(Stdio::null());
+        linux::process::kill_on_parent_exit(&mut command);
+        command.spawn()
+    }
+}
+
+impl Drop for Logs {
+    fn drop(&mut self) {
+        for command in &mut self.commands {
+            let _ended = command.kill().and_then(|()| command.wait());
+        }
+    }
+}
+
+/// Writes the events that concern the run, and the logs of its pods that are no nodes.
+pub fn keep_the_rest(footprint: &Footprint, directory: &Path, watch: &Watch) -> io::Result<()> {
+    let (nodes, owners, others) = {
+        let roster = watch.roster();
+        let is_other =
+            |pod: &&Pod| !roster.nodes.contains_key(&pod.uid) && !pod.name.starts_with(&footprint.run);
+        let others = Vec::from_iter(roster.pods().filter(is_other).map(|pod| pod.name.clone()));
+        (
+            roster.nodes.clone(),
+            BTreeSet::from_iter(roster.owners().map(|(_, owner)| owner.name.clone())),
+            others,
+        )
+    };
+
+    for pod in others.iter().filter(|_| footprint.owns_namespace()) {
+        let log =
+            footprint.kubectl.text("read a log", &["logs", pod, "--all-containers", "--ignore-errors"], "");
+        append(&directory.join(format!("services/{pod}.log")))?
+            .write_all(log.unwrap_or_default().as_bytes())?;
+    }
+
+    let events = footprint.kubectl.json("get events", &["get", "events"], "").map_err(io::Error::other)?;
+    let mut events = Vec::from_iter(list(&events["items"]));
+    events.sort_by_key(|event| time(event));
+    for event in events {
+        let object = &event["involvedObject"];
+        let file = match nodes.get(text(&object["uid"])) {
+            Some(node) => directory.join(node.to_string()).join(EVENTS),
+            None if footprint.owns_namespace() || owners.contains(text(&object["name"])) => {
+                directory.join(EVENTS)
+            }
+            None => continue,
+        };
+        writeln!(append(&file)?, "{}", line(event))?;
+    }
+    Ok(())
+}
+
+/// Returns when an event last occurred. Older and newer components use different fields.
+fn time(event: &Value) -> &str {
+    event["lastTimestamp"].as_str().unwrap_or_else(|| text(&event["eventTime"]))
+}
+
+fn line(event: &Value) -> String {
+    let (object, count) = (&event["involvedObject"], event["count"].as_u64().filter(|count| *count > 1));
+    let times = count.map(|count| format!(" ({count} times since {})", text(&event["firstTimestamp"])));
+    let (kind, name) = (text(&object["kind"]), text(&object["name"]));
+    format!("{} Kubernetes: {kind} {name}: {}{}", time(event), explanation(event), times.unwrap_or_default())
+}
+
+fn append(file: &Path) -> io::Result<File> {
+    file.parent().map_or(Ok(()), fs::create_dir_all)?;
+    File::options().create(true).append(true).open(file)
+}

@@ -1,0 +1,181 @@
+//! The helpers on the machines of a cluster, as one network. A link fault is installed where its packets arrive, so each helper knows all
+//! addresses and faults, and applies them to the pods on its machine.
+
+use super::helper_pods::HelperPods;
+use super::lock::locked;
+use super::watch::Watch;
+use crate::control::namespaces::NamespaceRequest;
+use crate::link::{LinkCondition, LinkCounts};
+use crate::network::{Network, TrafficUnit};
+use crate::platforms::containers::helper::Helper;
+use crate::platforms::containers::site::{Reported, SiteRequest, changed_links};
+use cluster::HarnessError;
+use history::{Link, NodeId};
+use linux::process::Process;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+
+/// The helpers of a run.
+pub struct Machines {
+    /// `None` in a run without privileges.
+    pods: Option<HelperPods>,
+    /// The seed for link faults.
+    seed: u64,
+    /// The address from which clients connect.
+    clients: IpAddr,
+    state: Mutex<State>,
+    /// Held while a helper is started.
+    starting: Mutex<()>,
+}
+
+#[derive(Default)]
+struct State {
+    /// By the names of their machines.
+    helpers: BTreeMap<String, Arc<Helper>>,
+    /// The helper on the machine of each node's latest container.
+    of_nodes: BTreeMap<NodeId, Arc<Helper>>,
+    addresses: BTreeMap<NodeId, BTreeSet<IpAddr>>,
+    conditions: BTreeMap<Link, LinkCondition>,
+}
+
+impl State {
+    fn ask_all<T: DeserializeOwned>(&self, request: &SiteRequest) -> Result<Vec<T>, String> {
+        // One that fails must not keep a repair from the others.
+        Vec::from_iter(self.helpers.values().map(|helper| helper.ask(request))).into_iter().collect()
+    }
+}
+
+impl Machines {
+    pub fn new(pods: Option<HelperPods>, seed: u64, clients: IpAddr) -> Machines {
+        Machines { pods, seed, clients, state: Mutex::default(), starting: Mutex::default() }
+    }
+
+    /// Returns the helper on a machine, which is started if there is none yet; `None` in a run without privileges.
+    ///
+    /// # Errors
+    /// If it does not start.
+    pub fn helper(&self, machine: &str, watch: &Watch) -> Result<Option<Arc<Helper>>, HarnessError> {
+        let (_alone, Some(pods)) = (locked(&self.starting), &self.pods) else { return Ok(None) };
+        if let Some(helper) = locked(&self.state).helpers.get(machine) {
+            return Ok(Some(Arc::clone(helper)));
+        }
+        let (helper, _) = pods.start(Some(machine), watch)?;
+
+        let mut state = locked(&self.state);
+        let addresses =
+            state.addresses.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
+        let faults = state
+            .conditions
+            .iter()
+            .map(|(link, it)| SiteRequest::SetLinks(vec![*link], it.cut, it.impairment));
+        let first = [SiteRequest::Attach(Vec::new(), self.seed), SiteRequest::Clients(self.clients)];
+        let told =
+            first.into_iter().chain(addresses).chain(faults).try_for_each(|request| helper.ask(&request));
+        told.map_err(|why| HarnessError::new(format!("prepare the helper on {machine}"), why))?;
+
+        state.helpers.insert(machine.to_owned(), Arc::clone(&helper));
+        Ok(Some(helper))
+    }
+
+    /// Makes a container the one of a node, and gives it the faults of its links. Returns its PID; `None` if it has ended.
+    ///
+    /// # Errors
+    /// If the kernel refuses.
+    pub fn register(
+        &self,
+        node: NodeId,
+        helper: Arc<Helper>,
+        container: &str,
+    ) -> Result<Option<u32>, String> {
+        let Some(pid) = helper.ask(&SiteRequest::Find(container.to_owned()))? else { return Ok(None) };
+        let reported = Reported { container: container.to_owned(), pid };
+        let process: Option<Process> = helper.ask(&SiteRequest::Register(node, reported))?;
+
+        locked(&self.state).of_nodes.insert(node, helper);
+        Ok(process.map(|process| process.pid))
+    }
+
+    /// Tells all helpers the addresses that the nodes have now. `current` is called under the lock, so that no older ones can follow.
+    ///
+    /// # Errors
+    /// If one fails.
+    pub fn readdress(
+        &self,
+        current: impl FnOnce() -> BTreeMap<NodeId, BTreeSet<IpAddr>>,
+    ) -> Result<(), String> {
+        let (mut state, mut changed) = (locked(&self.state), current());
+        changed.retain(|node, addresses| state.addresses.get(node) != Some(addresses));
+
+        // An address may pass from one node to another.
+        let cleared = changed.keys().map(|node| SiteRequest::Readdress(*node, BTreeSet::new()));
+        let set = changed.iter().map(|(node, addresses)| SiteRequest::Readdress(*node, addresses.clone()));
+        cleared.chain(set).try_for_each(|request| state.ask_all::<()>(&request).map(drop))?;
+        state.addresses.extend(changed);
+        Ok(())
+    }
+
+    /// Executes a request on the machine of a node.
+    ///
+    /// # Errors
+    /// If it fails there.
+    pub fn ask<T: DeserializeOwned>(&self, node: NodeId, request: &SiteRequest) -> Result<T, String> {
+        let helper = locked(&self.state).of_nodes.get(&node).cloned();
+        helper.ok_or("the run has no privileged helper on the machine of its pod")?.ask(request)
+    }
+
+    /// Executes a request on the machine of its node, or else on all, whose lists are joined.
+    ///
+    /// # Errors
+    /// If it fails.
+    pub fn in_namespaces(&self, request: &NamespaceRequest) -> Result<Value, String> {
+        use NamespaceRequest::{ClientDrops, CutClients, Reset, View};
+
+        let whole = SiteRequest::InNamespaces(request.clone());
+        if let View(node) | ClientDrops(node) | Reset { node, .. } | CutClients { node, .. } = request {
+            return self.ask(*node, &whole);
+        }
+        let lists: Vec<Option<Vec<Value>>> = locked(&self.state).ask_all(&whole)?;
+        Ok(lists.into_iter().collect::<Option<Vec<_>>>().map(|lists| lists.concat()).into())
+    }
+
+    /// Returns why a helper takes no more requests; `None` while all do.
+    pub fn loss(&self) -> Option<String> {
+        locked(&self.state).helpers.values().find_map(|helper| helper.loss())
+    }
+
+    /// Ends all helpers and their faults.
+    pub fn close(&self) {
+        locked(&self.state).helpers.values().for_each(|helper| helper.close());
+    }
+}
+
+impl Network for Machines {
+    fn traffic_unit(&self) -> TrafficUnit {
+        TrafficUnit::Packets
+    }
+
+    fn links_where(&self, which: &dyn Fn(LinkCondition) -> bool) -> Vec<Link> {
+        locked(&self.state).conditions.iter().filter(|(_, it)| which(**it)).map(|(link, _)| *link).collect()
+    }
+
+    fn change(&self, links: &[Link], change: &dyn Fn(&mut LinkCondition)) -> Result<(), String> {
+        let mut state = locked(&self.state);
+        for (condition, links) in changed_links(links, |link| state.conditions.get(link).copied(), change) {
+            // Recorded first, so that what only some helpers have done is repaired.
+            state.conditions.extend(links.iter().map(|link| (*link, condition)));
+            state.ask_all::<()>(&SiteRequest::SetLinks(links, condition.cut, condition.impairment))?;
+        }
+        Ok(())
+    }
+
+    fn counts(&self, links: &[Link]) -> Result<Vec<LinkCounts>, String> {
+        let each: Vec<Vec<LinkCounts>> = locked(&self.state).ask_all(&SiteRequest::Counts(links.to_vec()))?;
+        let sum = |at| {
+            each.iter().filter_map(|counts| counts.get(at)).fold(LinkCounts::default(), |all, one| all + *one)
+        };
+        Ok((0..links.len()).map(sum).collect())
+    }
+}

@@ -1,0 +1,34 @@
+//! Nodes that are pods: those of manifests, those of the reference node, or ones that exist already.
+//!
+//! Kubernetes starts and replaces the pods, and a run only follows that (`watch.rs`, `roster.rs`). Everything passes through the user's
+//! `kubectl`. A privileged helper pod on each machine injects faults into the containers there (`machines.rs`), and an ordinary one opens
+//! the connections of clients. `disruptions.rs` has the faults that Kubernetes itself offers.
+
+mod claim;
+mod disruptions;
+mod footprint;
+mod helper_pods;
+mod hosts;
+pub mod kubectl;
+mod lock;
+mod logs;
+mod machines;
+mod manifests;
+pub mod objects;
+mod permissions;
+mod platform;
+mod processes;
+mod programs;
+mod reference;
+mod roster;
+mod services;
+mod startup;
+mod watch;
+mod workloads;
+
+pub use footprint::{clean_context, clean_recorded};
+pub use hosts::PodNode;
+pub use manifests::Manifests;
+pub use platform::{PodOptions, PodPlatform, Pods};
+pub use programs::run_program;
+pub use workloads::{Workload, running_workloads};

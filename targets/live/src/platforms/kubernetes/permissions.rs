@@ -1,0 +1,108 @@
+//! Finds out, without changing anything, what a run may do in a cluster.
+
+use super::helper_pods::HelperPods;
+use super::kubectl::may_not;
+use cluster::HarnessError;
+
+/// What every run does, as arguments of `kubectl auth can-i`.
+const ALWAYS: [&str; 7] = [
+    "list pods",
+    "watch pods",
+    "get pods",
+    "create pods",
+    "delete pods",
+    "create pods --subresource=exec",
+    "list services",
+];
+const FOR_OWN_NAMESPACE: [&str; 2] = ["create namespaces", "delete namespaces"];
+
+/// What a run can do without, and the rights that this needs.
+const OPTIONAL: [(&str, &[&str]); 5] = [
+    ("logs", &["get pods --subresource=log"]),
+    ("events", &["list events"]),
+    ("pod:evict", &["create pods --subresource=eviction"]),
+    ("pod:rollout", &["patch statefulsets.apps", "patch deployments.apps"]),
+    (
+        "pod:scale",
+        &[
+            "patch statefulsets.apps",
+            "patch deployments.apps",
+            "list statefulsets.apps",
+            "list deployments.apps",
+        ],
+    ),
+];
+
+/// What a run cannot do.
+#[derive(Debug, Clone)]
+pub struct Limits {
+    /// Why it has no privileged helpers.
+    pub helpers: Option<String>,
+    /// What else it lacks, each with the reason.
+    pub others: Vec<(&'static str, String)>,
+}
+
+/// Asks the cluster what the user may do. With `is_unprivileged`, the user wants no helpers.
+///
+/// # Errors
+/// If the cluster cannot be reached, or no run is possible.
+pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, HarnessError> {
+    let (kubectl, is_own) = (&pods.footprint.kubectl, pods.footprint.owns_namespace());
+    let required = [&ALWAYS[..], if is_own { &FOR_OWN_NAMESPACE } else { &[] }].concat();
+
+    // One question settles it for an administrator.
+    let mut rights =
+        [required.clone(), OPTIONAL.iter().flat_map(|(_, rights)| rights.iter().copied()).collect()].concat();
+    rights.sort_unstable();
+    rights.dedup();
+    let missing = if kubectl.missing_rights(&["* *"])?.is_empty() {
+        Vec::new()
+    } else {
+        kubectl.missing_rights(&rights)?
+    };
+    let lacks = |rights: &[&'static str]| {
+        let lacking = Vec::from_iter(rights.iter().copied().filter(|right| missing.contains(right)));
+        (!lacking.is_empty()).then(|| may_not(&lacking))
+    };
+
+    if let Some(why) = lacks(&required) {
+        let context = kubectl.context().unwrap_or("of this pod");
+        return Err(match is_own {
+            true => HarnessError::new(format!("use a new namespace in the context {context}"), why)
+                .advise("Get the ClusterRole in docs/guides/pods.md, or test pods that run already with --namespace NAME."),
+            false => HarnessError::new(format!("use {}", kubectl.place()), why).advise("Get the Role in docs/guides/pods.md."),
+        });
+    }
+
+    let helpers = match (is_unprivileged, is_own) {
+        (true, _) => Some("it needs a privileged helper pod, which --unprivileged rules out".to_owned()),
+        // A namespace of the run permits them by its label.
+        (false, true) => None,
+        (false, false) => refusal_of_helper(pods),
+    };
+    Ok(Limits {
+        helpers,
+        others: OPTIONAL.iter().filter_map(|(what, rights)| Some((*what, lacks(rights)?))).collect(),
+    })
+}
+
+fn refusal_of_helper(pods: &HelperPods) -> Option<String> {
+    let arguments = ["create", "--dry-run=server", "--validate=false", "--filename=-"];
+    let error = pods
+        .footprint
+        .kubectl
+        .text("try a helper", &arguments, &pods.manifest(Some("any")).to_string())
+        .err()?;
+
+    let standard = error.why.split_once("violates PodSecurity ").and_then(|(_, rest)| rest.split('"').nth(1));
+    Some(match standard {
+        Some(standard) => format!(
+            "it needs a pod with `privileged` and `hostPID`, but the namespace enforces the Pod Security Standard {standard}; \
+             give it the label pod-security.kubernetes.io/enforce=privileged"
+        ),
+        None => format!(
+            "it needs a pod with `privileged` and `hostPID`, which the cluster refuses: {}",
+            error.why
+        ),
+    })
+}

@@ -1,0 +1,124 @@
+//! The programs that a run starts for its pods: a helper and the way to it, the reference node, and the warden on this machine.
+
+use super::footprint::Footprint;
+use crate::controller_pipe::await_controller;
+use crate::platforms::containers::helper;
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::sys::signal::{SigSet, Signal};
+use std::error::Error;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, BufReader, Read, Write};
+use std::net::Shutdown;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+/// The first argument with which the program runs as one of these.
+pub const COMMAND: &str = "for-pods";
+/// The directory of the reference node's volume.
+pub const DATA: &str = "/data";
+
+/// A helper ends its faults and exits if its controller sends nothing for this long.
+pub const LEASE: Duration = Duration::from_secs(20);
+/// How long a helper waits for its controller at first.
+const FIRST_LEASE: Duration = Duration::from_secs(180);
+/// The name of the helper's socket, which only processes in its pod can reach.
+const SOCKET: &str = "tribunal-helper";
+
+/// Runs as one of these programs, if the arguments of this process request it.
+pub fn run_program(arguments: &[OsString]) -> Option<ExitCode> {
+    let words: Vec<&str> = arguments.iter().skip(1).map(|word| word.to_str()).collect::<Option<_>>()?;
+    let ended = match words[..] {
+        [COMMAND, "serve"] => serve(),
+        [COMMAND, "connect"] => connect(),
+        [COMMAND, "node", pod, commands] => node(pod, commands),
+        [COMMAND, "warden", controller, footprint] => warden(controller, footprint),
+        _ => return None,
+    };
+
+    Some(ended.map_or_else(
+        |why| {
+            let _unread = writeln!(io::stderr(), "{why}");
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    ))
+}
+
+/// Serves one controller as the first process of a container. So the faults also end when the pod is deleted.
+fn serve() -> Result<(), Box<dyn Error>> {
+    let signals = SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT]);
+    signals.thread_block()?;
+    let listener = UnixListener::bind_addr(&SocketAddr::from_abstract_name(SOCKET)?)?;
+
+    // A connection of the controller, or none after a signal.
+    let (sender, events) = mpsc::channel();
+    let signalled = sender.clone();
+    thread::spawn(move || sender.send(listener.accept().ok().map(|(stream, _)| stream)));
+    thread::spawn(move || signals.wait().map(|_| signalled.send(None)));
+    let Ok(Some(stream)) = events.recv_timeout(FIRST_LEASE) else { return Ok(()) };
+
+    stream.set_read_timeout(Some(LEASE))?;
+    stream.set_write_timeout(Some(LEASE))?;
+    let closing = stream.try_clone()?;
+    thread::spawn(move || events.recv().map(|_| closing.shutdown(Shutdown::Both)));
+    helper::serve(BufReader::new(stream.try_clone()?), stream);
+    Ok(())
+}
+
+/// Joins the standard input and output of `kubectl exec` with the helper.
+fn connect() -> Result<(), Box<dyn Error>> {
+    let address = SocketAddr::from_abstract_name(SOCKET)?;
+    let attempt = |_| {
+        UnixStream::connect_addr(&address).inspect_err(|_| thread::sleep(Duration::from_millis(100))).ok()
+    };
+    let mut stream = (0..50).find_map(attempt).ok_or("the helper accepts no connection")?;
+
+    let mut sending = stream.try_clone()?;
+    thread::spawn(move || {
+        (io::copy(&mut io::stdin().lock(), &mut sending), sending.shutdown(Shutdown::Write))
+    });
+
+    // Standard output holds back what follows the last newline.
+    let (mut output, mut buffer) = (io::stdout().lock(), vec![0; 64 << 10]);
+    loop {
+        match stream.read(&mut buffer)? {
+            0 => return Ok(()),
+            length => output.write_all(&buffer[..length]).and_then(|()| output.flush())?,
+        }
+    }
+}
+
+/// Runs the reference node. All pods of a StatefulSet have the same command, so that has the arguments of each.
+fn node(pod: &str, commands: &str) -> Result<(), Box<dyn Error>> {
+    let commands: Vec<Vec<String>> = serde_json::from_str(commands)?;
+    let number: usize = pod.rsplit('-').next().unwrap_or_default().parse()?;
+    let arguments = commands.get(number).ok_or("the cluster has fewer nodes")?;
+
+    // After a forced deletion, the previous pod may still run. The node keeps this lock.
+    let lock = File::create(format!("{DATA}/pod.lock"))?;
+    lock.lock()?;
+    fcntl(&lock, FcntlArg::F_SETFD(FdFlag::empty()))?;
+
+    std::fs::create_dir_all(format!("{DATA}/node"))?;
+    Err(Command::new(std::env::current_exe()?).args(arguments).exec().into())
+}
+
+/// Removes the footprint of a run if its controller is killed.
+fn warden(controller: &str, footprint: &str) -> Result<(), Box<dyn Error>> {
+    let footprint: Footprint = serde_json::from_str(footprint)?;
+    if await_controller(controller.parse()?)?.is_none() {
+        return Ok(());
+    }
+
+    // The cluster may still be executing the last request of the controller.
+    let _repeated = footprint.remove();
+    footprint.record();
+    thread::sleep(Duration::from_secs(3));
+    Ok(footprint.remove()?)
+}

@@ -1,0 +1,126 @@
+//! Deploys the reference node as a StatefulSet. Its peers are addresses and no names, so each pod has a Service, which keeps its address.
+
+use super::helper_pods::{HelperPods, USER, without_rights};
+use super::objects::list;
+use super::programs::{COMMAND, DATA};
+use super::services::Service;
+use crate::platform::PORTS;
+use cluster::{HarnessError, NodeConfig, System};
+use history::{NodeId, Rng};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+/// The name of the StatefulSet.
+pub const WORKLOAD: &str = "node";
+
+/// Returns whether claims get volumes in the cluster of a run. If the user may not find that out, it is assumed.
+pub fn has_volumes(pods: &HelperPods) -> bool {
+    let is_default = |class: &Value| {
+        class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
+    };
+    let classes = pods.footprint.kubectl.json("list the StorageClasses", &["get", "storageclasses"], "");
+    classes.map_or(true, |classes| list(&classes["items"]).any(is_default))
+}
+
+/// Creates the Services and the StatefulSet. Returns the address of each node's Service.
+///
+/// # Errors
+/// If the cluster refuses.
+pub fn deploy(
+    pods: &HelperPods,
+    (system, nodes): (&dyn System, &[NodeId]),
+    has_volumes: bool,
+    rng: &Rng,
+) -> Result<BTreeMap<NodeId, IpAddr>, HarnessError> {
+    let kubectl = &pods.footprint.kubectl;
+    let create = |objects: Value| {
+        let all = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        kubectl.text(
+            "create the reference nodes",
+            &["create", "--validate=false", "--filename=-"],
+            &all.to_string(),
+        )
+    };
+
+    create((0..nodes.len()).map(service).collect())?;
+    let services = Service::all(kubectl)?;
+    let address = |(index, node): (usize, &NodeId)| {
+        Some((*node, services.iter().find(|service| service.name == format!("{WORKLOAD}-{index}"))?.address))
+    };
+    let addresses: BTreeMap<NodeId, IpAddr> = nodes.iter().enumerate().filter_map(address).collect();
+
+    let commands = nodes.iter().map(|node| system.node_command(&config(*node, &addresses, rng)).args);
+    create(json!([stateful_set(pods, &Vec::from_iter(commands), has_volumes)]))?;
+    Ok(addresses)
+}
+
+fn config(node: NodeId, addresses: &BTreeMap<NodeId, IpAddr>, rng: &Rng) -> NodeConfig {
+    let peers = addresses.iter().filter(|(peer, _)| **peer != node);
+    let is_ipv6 = addresses.values().any(IpAddr::is_ipv6);
+    NodeConfig {
+        node,
+        peers: peers.map(|(peer, address)| (*peer, SocketAddr::new(*address, PORTS.peers))).collect(),
+        spares: Vec::new(),
+        members: addresses.keys().copied().collect(),
+        joins: 0,
+        listen: if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() },
+        ports: PORTS,
+        // It is the first process of its container.
+        parent: 0,
+        data: format!("{DATA}/node").into(),
+        ready: format!("{DATA}/ready").into(),
+        messages: None,
+        seed: rng.split(&format!("node {node}")).bits(),
+    }
+}
+
+fn service(index: usize) -> Value {
+    let name = format!("{WORKLOAD}-{index}");
+    json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name},
+        "spec": {
+            "selector": {"statefulset.kubernetes.io/pod-name": name},
+            "publishNotReadyAddresses": true,
+            "ports": [{"port": PORTS.peers}],
+        },
+    })
+}
+
+fn stateful_set(pods: &HelperPods, commands: &[Vec<String>], has_volumes: bool) -> Value {
+    let labels = json!({"app.kubernetes.io/name": "tribunal-node"});
+    let claim = json!({
+        "metadata": {"name": "data"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    });
+
+    json!({
+        "apiVersion": "apps/v1",
+        "kind": "StatefulSet",
+        "metadata": {"name": WORKLOAD},
+        "spec": {
+            "replicas": commands.len(),
+            "serviceName": WORKLOAD,
+            "podManagementPolicy": "Parallel",
+            "selector": {"matchLabels": labels},
+            "volumeClaimTemplates": Vec::from_iter(has_volumes.then_some(claim)),
+            "template": {"metadata": {"labels": labels}, "spec": {
+                "automountServiceAccountToken": false,
+                "enableServiceLinks": false,
+                "terminationGracePeriodSeconds": 5,
+                "securityContext": {"fsGroup": USER},
+                "volumes": Vec::from_iter((!has_volumes).then(|| json!({"name": "data", "emptyDir": {}}))),
+                "containers": [{
+                    "name": WORKLOAD,
+                    "image": pods.image,
+                    "command": ["tribunal", COMMAND, "node", "$(POD)", json!(commands).to_string()],
+                    "env": [{"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+                    "securityContext": without_rights(),
+                    "volumeMounts": [{"name": "data", "mountPath": DATA}],
+                }],
+            }},
+        },
+    })
+}
