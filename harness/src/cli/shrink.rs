@@ -23,7 +23,8 @@ pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
         .and_then(|run| Ok((search(args, &run)?, run)))
     {
         // The files of an unpacked run are needed until the end.
-        Ok((search, _run)) => run(search).unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
+        Ok((search, recorded)) => run(search, recorded.spec.on.backend().place())
+            .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
 }
@@ -37,9 +38,10 @@ fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> 
     Ok(search)
 }
 
-fn run(mut search: Search) -> Result<Exit, HarnessError> {
+fn run(mut search: Search, place: Option<String>) -> Result<Exit, HarnessError> {
     let begun = Instant::now();
-    terminal::print(&format!("{}: {}\n", search.anomaly(), size_text(search.best.size())));
+    let place = place.map(|place| format!(", in {place}")).unwrap_or_default();
+    terminal::print(&format!("{}: {}{place}\n", search.anomaly(), size_text(search.best.size())));
 
     let is_reproduced = search.minimize(progress::show);
     progress::show("");
@@ -117,7 +119,7 @@ mod tests {
         assert!(search.why_not_reproduced().contains("did not lead to the anomaly again in 0 runs"));
         search.stop = Arc::new(AtomicBool::new(true));
         assert!(search.why_not_reproduced().starts_with("interrupted before"));
-        assert_eq!(run(search).unwrap(), Exit::Unknown);
+        assert_eq!(run(search, None).unwrap(), Exit::Unknown);
     }
 
     #[test]

@@ -92,7 +92,11 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
 /// Runs the tests that are left, here or in the pods of `submission`, then shrinks anomalies and prints all results.
 fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Result<Exit, HarnessError> {
     let (stop, directory) = (signals::stop_flag()?, sweep.directory().display());
-    terminal::print(&format!("{}, results in {directory}\n", counted(sweep.tests_left(), "test", "tests")));
+    let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
+    terminal::print(&format!(
+        "{}{places}, results in {directory}\n",
+        counted(sweep.tests_left(), "test", "tests")
+    ));
 
     let Findings { results, left, failure, conclusion } = match submission {
         Some(submission) => submission.run(sweep, options.limits, &stop, &Terminal)?,

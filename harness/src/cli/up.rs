@@ -10,6 +10,7 @@ use crate::run::{PreparedTest, Reporter, Test};
 use crate::spec::{Faults, Input, TestSpec, setup};
 use cluster::HarnessError;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::atomic::Ordering;
@@ -92,6 +93,11 @@ struct Announcer {
 impl Reporter for Announcer {
     fn warning(&mut self, text: &str) {
         terminal::warn(text);
+    }
+
+    fn services(&mut self, environment: &[(String, String)]) {
+        terminal::data(|| json!({"environment": BTreeMap::from_iter(environment.iter().cloned())}));
+        environment.iter().for_each(|(name, value)| terminal::print(&format!("  {name}={value}\n")));
     }
 
     fn nodes(&mut self, nodes: &[NodeVariables], namespace: Option<&Path>) {

@@ -30,6 +30,10 @@ impl Reporter for MaskedReporter<'_> {
         self.reporter.output(&self.secrets.masked(line));
     }
 
+    fn services(&mut self, environment: &[(String, String)]) {
+        self.reporter.services(environment);
+    }
+
     fn nodes(&mut self, nodes: &[systems::NodeVariables], namespace: Option<&Path>) {
         self.reporter.nodes(nodes, namespace);
     }

@@ -489,7 +489,8 @@ impl PreparedTest {
         let by_hand = self.session.clone().map(|session| {
             let test = (self.spec(), &self.assembly.system);
             ByHand::start(session, test, cluster, &self.run_directory.path, |it, at| {
-                reporter.nodes(&it.nodes, at.as_deref())
+                cluster.orchestration().iter().for_each(|it| reporter.services(&it.environment));
+                reporter.nodes(&it.nodes, at.as_deref());
             })
         });
 

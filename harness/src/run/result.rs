@@ -26,6 +26,10 @@ pub trait Reporter {
     /// Receives a line of a message about or from a virtual machine.
     fn output(&mut self, _line: &str) {}
 
+    /// Receives the environment variables with the addresses of Services, just before the nodes.
+    #[doc(hidden)]
+    fn services(&mut self, _environment: &[(String, String)]) {}
+
     /// Receives the nodes of `tribunal up` when they are ready, and the network namespace from which they can be reached, unless
     /// it is that of this process.
     fn nodes(&mut self, _nodes: &[systems::NodeVariables], _namespace: Option<&std::path::Path>) {}

@@ -1,89 +1,19 @@
 //! `sweep --kubernetes`: its manifest, and sweeps on a real API server, scheduler and kubelet (`scripts/kubernetes-node`).
 
+mod cluster;
+mod pods;
+
+use self::cluster::Cluster;
 use crate::test_program::{ProgramResult, json_file, run, terminate, tribunal, wait_at_most};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
 use tempfile::TempDir;
 
 const IMAGE: &str = concat!("tribunal:", env!("CARGO_PKG_VERSION"));
 
-/// Makes the image of `scripts/package`, and `with-python:1`, which has this machine's Python too.
-const MAKE_IMAGES: &str = r#"
-"$1/package" --program "$TRIBUNAL_STATIC" packages && mv packages/*-image.tar tribunal.tar
-python=$(realpath /usr/bin/python3) && library=/usr/lib/$(basename "$python")
-mkdir -p root/usr/bin && cp "$TRIBUNAL_STATIC" root/usr/bin/tribunal && cp "$python" root/usr/bin/python3
-cp -L --parents /bin/sh /usr/bin/env root
-cp -rL --parents "$library" $(ldd "$python" "$library"/lib-dynload/*.so | grep -o '[[:space:]]/[^ ]*' | sort -u) root
-tar -C root -cf layer.tar .
-jq -n --arg digest "sha256:$(sha256sum layer.tar | cut -c-64)" --arg arch "$(dpkg --print-architecture)" \
-    '{architecture: $arch, os: "linux", config: {Env: ["PATH=/usr/bin"]}, rootfs: {type: "layers", diff_ids: [$digest]}}' >config.json
-echo '[{"Config": "config.json", "RepoTags": ["with-python:1"], "Layers": ["layer.tar"]}]' >manifest.json
-tar -cf python.tar manifest.json config.json layer.tar && rm -r root layer.tar packages"#;
-
-/// A cluster of one node, which ends with this value.
-struct Cluster {
-    node: Child,
-    directory: TempDir,
-}
-
 impl Cluster {
-    fn start() -> Cluster {
-        let (directory, scripts) = (
-            TempDir::new_in("/var/tmp").expect("there is a temporary directory"),
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts"),
-        );
-        let made = Command::new("sh")
-            .args(["-ec", MAKE_IMAGES, "sh"])
-            .arg(&scripts)
-            .current_dir(&directory)
-            .status();
-        assert!(made.expect("the shell starts").success(), "TRIBUNAL_STATIC must be set: see .ci/static");
-        let mut node = Command::new(scripts.join("kubernetes-node"));
-        node.args([".", "tribunal.tar", "python.tar"])
-            .current_dir(&directory)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut cluster = Cluster { node: node.spawn().expect("the script starts"), directory };
-        let first = BufReader::new(cluster.node.stdout.as_mut().expect("it is piped")).lines().next();
-        assert_eq!(first.map(Result::unwrap).as_deref(), Some("ready"));
-        fs::create_dir(cluster.path("project")).expect("it can be created");
-        cluster
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
-    }
-
-    fn kubectl(&self, words: &str) -> String {
-        let output = Command::new(self.path("bin/kubectl"))
-            .args(words.split(' '))
-            .current_dir(&self.directory)
-            .output();
-        let ended = ProgramResult::of(output.expect("kubectl starts"));
-        assert_eq!(ended.code, Some(0), "{words}: {}", ended.transcript());
-        ended.out
-    }
-
-    /// Returns a command of Tribunal in the directory `project`, with a store of this name.
-    fn command(&self, words: &str, store: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
-        command
-            .args(words.split(' '))
-            .env("TRIBUNAL_STORE", self.path(store))
-            .current_dir(self.path("project"));
-        command.env("PATH", format!("{}:/usr/bin:/bin", self.path("bin").display()));
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        command
-    }
-
-    fn run(&self, words: &str, store: &str) -> ProgramResult {
-        ProgramResult::of(self.command(words, store).output().expect("the program starts"))
-    }
-
     /// Returns the directory of the only sweep in a store, once it exists.
     fn sweep(&self, store: &str) -> Option<PathBuf> {
         Some(fs::read_dir(self.path(store)).ok()?.next()?.expect("it can be read").path())
@@ -115,13 +45,6 @@ impl Cluster {
     /// Returns the Jobs, pods and Secrets in the default namespace.
     fn objects(&self) -> String {
         self.kubectl("get jobs,pods,secrets --output=name")
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        // This closes its input.
-        let _ended = self.node.wait();
     }
 }
 
@@ -250,12 +173,7 @@ fn soak_a_job_that_cannot_run_is_explained_and_removed() {
     assert_eq!(cluster.objects(), "");
 
     // The Role of the manual has all rights that are needed.
-    let guide =
-        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guides/kubernetes.md"))
-            .unwrap();
-    let role = guide.split("```").find(|block| block.contains("kind: Role")).unwrap();
-    fs::write(cluster.path("role.yaml"), role.trim_start_matches("yaml")).unwrap();
-    cluster.kubectl("create --filename=role.yaml");
+    cluster.create_role("kubernetes.md", "Role", "default");
     cluster.kubectl("config use-context user");
     let sweep = format!("sweep raft --seeds 2 --kubernetes {IMAGE}");
     let ended = cluster.run(&sweep, "refused");

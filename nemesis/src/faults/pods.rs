@@ -21,7 +21,7 @@ pub const PODS: FaultType = FaultType {
         .not_in_swarms(),
     ],
     draw,
-    ..FaultType::new("pod", Effect::Processes, "Kubernetes terminates pods and replaces them; not in `all`")
+    ..FaultType::new("pod", Effect::Processes, "Kubernetes terminates pods, and replaces them")
 };
 
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {

@@ -73,6 +73,13 @@ pub fn warn_without_effect(args: &TestArgs) {
     let types_program = args.infrastructure.engine.static_binary != program::static_of_environment();
     let simulated = target.is_simulated;
 
+    let has_setting = args.set.iter().any(|setting| !setting.starts_with("nodes."));
+    if has_setting && target.has_given_nodes && target.disks == Disks::Foreign {
+        crate::cli::terminal::warn(
+            "--set reaches only clients, checks and faults, because Tribunal does not start the programs of these nodes",
+        );
+    }
+
     for (ignored, flag, with, why) in [
         (
             args.fail_fast == Some(true) && simulated,

@@ -140,6 +140,11 @@ impl Sweep {
         self.left.len()
     }
 
+    /// Returns where the tests run, if the name of their target does not say that.
+    pub fn places(&self) -> BTreeSet<String> {
+        self.specs.values().flatten().filter_map(|spec| spec.on.backend().place()).collect()
+    }
+
     /// Runs the tests that are left on this machine, until none is left, a limit is reached, or `stop` is true.
     ///
     /// # Errors

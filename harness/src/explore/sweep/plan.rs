@@ -296,6 +296,8 @@ fn by_scenario(mut all: Combination) -> Vec<Combination> {
         "--nemesis-file",
         "--plan",
         "--operations",
+        "--manifests",
+        "--namespace",
         "--",
     ];
     if !has(&SWARM) || choices.iter().any(has) || !all.workloads.is_empty() || !all.bugs.is_empty() {

@@ -95,6 +95,11 @@ async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
 }
 
 async fn inject_basic(injector: &Arc<Injector>, fault: &Basic) -> PendingResult {
+    let stops_nodes = matches!(fault, Basic::Kill { .. } | Basic::Terminate { .. } | Basic::Pause { .. });
+    if let Some(skipped) = pods::too_early(injector).filter(|_| stops_nodes) {
+        return skipped;
+    }
+
     match fault {
         Basic::Cut { links, .. } => links::cut(injector, links),
         Basic::Impair { links, trouble } => links::impair(injector, links, *trouble),

@@ -5,9 +5,9 @@ use crate::node::ProcessState;
 use crate::platform::{Disruption, Orchestrator};
 use history::internal::{Evidence, FaultResult, OpenFault};
 use history::{NodeId, fact};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -21,9 +21,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub struct Turns {
     /// Is closed when the last request is done.
-    last: std::sync::Mutex<Option<oneshot::Receiver<()>>>,
-    /// Held by a repair until the pods are back.
-    settling: Arc<Mutex<()>>,
+    last: Mutex<Option<oneshot::Receiver<()>>>,
+    /// Each repair holds a copy until its nodes are back.
+    settling: Arc<()>,
+}
+
+/// Skips a fault that stops nodes while those of the last one are not back. Otherwise more nodes would be down than the plan says, and a
+/// system could be blamed for what it does not promise to survive.
+pub fn too_early(injector: &Injector) -> Option<PendingResult> {
+    let why = "Kubernetes has not yet brought back the nodes of the last fault";
+    (Arc::strong_count(&injector.pod_turns.settling) > 1)
+        .then(|| at_once(FaultResult::Skipped(why.to_owned())))
 }
 
 fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
@@ -36,11 +44,8 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
         other => return at_once(FaultResult::Skipped(format!("pods have no fault {other}"))),
     };
 
-    // Otherwise more pods would be down than the plan says, and a system with enough replicas could be blamed.
-    if injector.pod_turns.settling.try_lock().is_err() {
-        return at_once(FaultResult::Skipped(
-            "the pods of the last fault are still being replaced".to_owned(),
-        ));
+    if let Some(skipped) = too_early(injector) {
+        return skipped;
     }
     let (injector, turn) = (Arc::clone(injector), take_turn(injector));
     Box::pin(async move {
@@ -52,16 +57,10 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
 
 fn repair(injector: &Arc<Injector>) -> PendingResult {
     let settling = Arc::clone(&injector.pod_turns.settling);
-    let held = Arc::clone(&settling).try_lock_owned().ok();
     let (injector, turn) = (Arc::clone(injector), take_turn(injector));
 
     Box::pin(async move {
-        let _turn = turn.await;
-        let _settling = match held {
-            Some(held) => held,
-            None => settling.lock_owned().await,
-        };
-
+        let _held = (turn.await, settling);
         match on_thread(&injector, |pods| pods.settle()).await.unwrap_or(Ok(Vec::new())) {
             Err(why) => FaultResult::Doubtful(why),
             Ok(seen) if seen.is_empty() => {
@@ -79,8 +78,7 @@ fn repair(injector: &Arc<Injector>) -> PendingResult {
 /// Returns a future that waits for all earlier requests. Later ones wait until its output is dropped.
 fn take_turn(injector: &Injector) -> impl Future<Output = oneshot::Sender<()>> + use<> {
     let (turn, done) = oneshot::channel();
-    let before =
-        injector.pod_turns.last.lock().unwrap_or_else(std::sync::PoisonError::into_inner).replace(done);
+    let before = injector.pod_turns.last.lock().unwrap_or_else(PoisonError::into_inner).replace(done);
     async move {
         if let Some(before) = before {
             let _closed = before.await;
@@ -99,8 +97,10 @@ async fn on_thread<T: Send + 'static>(
 
 /// Stands for the start of nodes that the orchestrator starts. The result is known when they serve clients.
 pub fn await_start(injector: &Arc<Injector>, nodes: &[NodeId]) -> PendingResult {
+    let settling = Arc::clone(&injector.pod_turns.settling);
     let (injector, nodes) = (Arc::clone(injector), nodes.to_vec());
     Box::pin(async move {
+        let _held = settling;
         let (seen, doubts) = await_serving(&injector, &nodes).await;
         conclusion(seen, doubts)
     })

@@ -104,6 +104,8 @@ fn stateful_set(pods: &HelperPods, commands: &[Vec<String>], has_volumes: bool) 
             "replicas": commands.len(),
             "serviceName": WORKLOAD,
             "podManagementPolicy": "Parallel",
+            // A rollout leaves a node the time to recover.
+            "minReadySeconds": 2,
             "selector": {"matchLabels": labels},
             "volumeClaimTemplates": Vec::from_iter(has_volumes.then_some(claim)),
             "template": {"metadata": {"labels": labels}, "spec": {
