@@ -22,7 +22,7 @@ use history::{
     Time, UnknownReason,
 };
 use nemesis::ClusterView;
-use nemesis::internal::{Due, Executor, Order, Plan};
+use nemesis::internal::{Due, Executor, Order, Plan, Step};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::sync::Arc;
@@ -509,16 +509,17 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     /// Postpones a fault that is due while all earlier ones are repaired, until each node has shown its work. The fault might restart
-    /// a node that is stuck, and so hide that.
+    /// a node that is stuck, and so hide that. It also waits until an orchestrator has brought back all nodes, or it would be skipped.
     fn hold_for_progress(&mut self, executor: &mut Executor, now: Time) {
         let is_between_faults = self.may_postpone && self.unrepaired.is_empty();
-        let Some(progress) = self.progress.as_mut().filter(|_| is_between_faults) else { return };
-        let Some(step) = executor.next_step().filter(|step| step.at <= now && !step.action.is_repair())
-        else {
-            return;
-        };
+        let is_due = |step: &&Step| is_between_faults && step.at <= now && !step.action.is_repair();
+        let Some(step) = executor.next_step().filter(is_due) else { return };
 
-        if self.injecting > 0 || progress.is_waiting(now) || progress.is_stuck() {
+        let is_early = match self.progress.as_mut() {
+            Some(progress) => self.injecting > 0 || progress.is_waiting(now) || progress.is_stuck(),
+            None => self.injecting > 0 && self.cluster.orchestration().is_some(),
+        };
+        if is_early {
             executor.postpone(now.since(step.at) + POLL_INTERVAL);
         }
     }

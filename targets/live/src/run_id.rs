@@ -6,6 +6,7 @@ use std::fs;
 use std::io;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{SystemTime, UNIX_EPOCH};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The label of every container, network and image that this program creates in a container engine, and the first part of
@@ -47,6 +48,18 @@ impl RunId {
         let owner = Process::of(std::process::id())
             .ok_or_else(|| io::Error::other("cannot read the start time of this process from /proc"))?;
         Ok(RunId { owner, number: NUMBER.fetch_add(1, Ordering::Relaxed), machine: Some(*THIS_MACHINE) })
+    }
+
+    /// Like [`RunId::new`], for a place that many machines share. Copies of one virtual machine may agree in all but their clocks.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn shared() -> io::Result<RunId> {
+        let (run, now) = (RunId::new()?, SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+        Ok(RunId {
+            number: run.number.wrapping_mul(100_000).wrapping_add(now.subsec_micros() % 100_000),
+            ..run
+        })
     }
 
     /// Parses the name of a container, network, image or control group. Returns the run that created it; `None` if this

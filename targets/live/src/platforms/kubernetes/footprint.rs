@@ -109,11 +109,12 @@ impl Footprint {
         Ok(())
     }
 
-    /// Returns whether the controller has ended. For one on another machine, the pod of its clients shows that.
+    /// Returns whether the controller has ended. The pod of its clients shows that also for one on another machine.
     fn is_over(&self) -> bool {
-        let relay = || self.kubectl.json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "");
+        let relay = self.kubectl.json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "");
+        let relay = relay.map(|pod| Pod::of(&pod)).unwrap_or_default();
         RunId::parse(&self.run)
-            .is_some_and(|run| run.is_over() || relay().is_ok_and(|pod| Pod::of(&pod).has_ended))
+            .is_some_and(|run| relay.has_ended || relay.running().is_none() && run.is_over())
     }
 
     fn clean(&self) -> Result<String, HarnessError> {

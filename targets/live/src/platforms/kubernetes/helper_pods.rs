@@ -73,6 +73,10 @@ impl HelperPods {
             (spec["nodeName"], spec["hostPID"]) = (machine.into(), true.into());
             spec["tolerations"] = json!([{"operator": "Exists"}]);
             spec["containers"][0]["securityContext"] = json!({"privileged": true, "runAsUser": 0});
+            // With control groups v1, even a privileged container sees only its own.
+            spec["volumes"] = json!([{"name": "groups", "hostPath": {"path": "/sys/fs/cgroup"}}]);
+            spec["containers"][0]["volumeMounts"] =
+                json!([{"name": "groups", "mountPath": "/sys/fs/cgroup"}]);
         }
         pod
     }

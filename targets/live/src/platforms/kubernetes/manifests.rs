@@ -113,6 +113,13 @@ impl Manifests {
         if !global.is_empty() {
             return Err(format!("{} would be installed for the whole cluster", titles(&global)));
         }
+        let bound = Vec::from_iter(kept.iter().copied().filter(|object| names_volume(object)));
+        if !bound.is_empty() {
+            return Err(format!(
+                "{} would take an existing volume (volumeName), whose data the run might delete",
+                titles(&bound)
+            ));
+        }
         let namespaces =
             BTreeSet::from_iter(kept.iter().filter_map(|object| object["metadata"]["namespace"].as_str()));
         if namespaces.len() > 1 {
@@ -216,6 +223,11 @@ fn is_left_out(object: &Value) -> bool {
     LEFT_OUT.contains(&text(&object["kind"])) || hook.is_some_and(|hook| !hook.contains("install"))
 }
 
+fn names_volume(object: &Value) -> bool {
+    let mut claims = list(&object["spec"]["volumeClaimTemplates"]).chain([object]);
+    claims.any(|claim| !text(&claim["spec"]["volumeName"]).is_empty())
+}
+
 fn titles(objects: &[&Value]) -> String {
     Vec::from_iter(objects.iter().map(|object| format!("{} {}", text(&object["kind"]), name(object))))
         .join(", ")
@@ -236,6 +248,9 @@ fn move_to(object: &mut Value, namespace: &str, accounts: &[&str]) {
 /// Removes from a Service what would expose it, or collide with a deployed copy. Returns its old type if that has changed.
 fn keep_inside(object: &mut Value) -> Option<String> {
     let is_service = object["kind"] == "Service" && object["apiVersion"] == "v1";
+    if let Some(annotations) = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        annotations.retain(|key, _| !key.starts_with("external-dns."));
+    }
     let spec = object.get_mut("spec").filter(|_| is_service)?.as_object_mut()?;
 
     spec.retain(|key, value| !CLAIMS.contains(&&**key) && (key != "clusterIP" || value == "None"));
@@ -315,6 +330,9 @@ mod tests {
     fn what_does_not_fit_into_one_namespace_is_refused() {
         let why = confined(vec![object("ClusterRole", "reader", &json!({}))]).unwrap_err();
         assert_eq!(why, "ClusterRole reader would be installed for the whole cluster");
+
+        let claim = object("PersistentVolumeClaim", "data", &json!({"volumeName": "of-prod"}));
+        assert!(confined(vec![claim]).unwrap_err().contains("data would take an existing volume"));
 
         let mut other = object("Service", "a", &json!({}));
         other["metadata"]["namespace"] = "kube-system".into();

@@ -78,7 +78,7 @@ impl PodPlatform {
     /// # Errors
     /// If the cluster cannot be reached, or the user lacks a right that every run needs.
     pub fn examine(options: PodOptions) -> Result<PodPlatform, HarnessError> {
-        let run = RunId::new().map_err(|why| HarnessError::new("name the run", why))?.to_string();
+        let run = RunId::shared().map_err(|why| HarnessError::new("name the run", why))?.to_string();
         let namespace = if let Pods::Running(namespace) = &options.pods { namespace } else { &run };
         let helpers = HelperPods {
             footprint: Footprint::new(options.kubectl.in_namespace(namespace), run.clone()),
