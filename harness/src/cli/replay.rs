@@ -78,7 +78,11 @@ fn repeat(args: &ReplayArgs, more: &MoreReplayArgs, run: &RecordedRun) -> Result
         (Some(at), Some(count), _) => branches(&replay, at, count),
         (Some(at), None, _) => look_inside(&replay, at),
         (None, _, 1) => once(&replay, run, more.cause),
-        (None, _, count) => several(&replay, count),
+        (None, _, count) => {
+            let place = run.spec.on.backend().place();
+            place.iter().for_each(|place| terminal::print(&format!("{count} runs in {place}\n")));
+            several(&replay, count)
+        }
     }
 }
 

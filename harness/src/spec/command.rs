@@ -157,6 +157,8 @@ mod tests {
     const LINES: [&str; 8] = [
         "raft",
         "raft --on docker --compose compose.yaml",
+        "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged",
+        "etcd --on kubernetes --namespace a --selector app=etcd",
         "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix",
         "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \
          --ops-per-key 50 --txn-length 2-3 --lease 2s --retry --nodes 3 --concurrency 3n --rate 0.5 \

@@ -1,6 +1,7 @@
 //! Compose files as systems: the definition that stands for one.
 
 use super::{EngineOptions, Target, manifests};
+use crate::backends::Form;
 use cluster::HarnessError;
 use live::{ComposeFile, ComposeService};
 use std::fmt::Write;
@@ -34,7 +35,8 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
     if !is_yaml(system) {
         return systems::internal::find(system);
     }
-    if !is_file(system) {
+    let needs_manifests = on.backend().forms() == [Form::Manifests] && !Path::new(system).exists();
+    if needs_manifests || !is_file(system) {
         let (text, home) = (
             manifests::Outline::of_files(&[system.into()])?.text(None),
             Path::new(system).canonicalize().ok(),

@@ -131,6 +131,9 @@ impl LiveChecks {
             let (Check { name, place, .. }, trial) = (&running.check, all.receive(running, stop));
             failed_start::check(definition, cluster, &directory)?;
             let why = match trial {
+                Looks { error: Some(_), .. } if stop.load(Ordering::Relaxed) => {
+                    return Err(HarnessError::new("begin the test", "it was interrupted"));
+                }
                 Looks { violation: Some((output, _)), .. } => format!("it fails before any fault: {output}"),
                 // Its file or its table may come with the first operation.
                 Looks { error: Some(why), is_hollow: false, .. } => why,

@@ -137,7 +137,7 @@ pub struct TestArgs {
     /// Where to run the nodes
     #[arg(long, value_enum, default_value = "auto", value_name = "TARGET", help_heading = "Where it runs")]
     pub on: TargetName,
-    /// Number of nodes [default: 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster. With roles, such as app=3
+    /// Number of nodes [default: as the definition says, or 5; with --on ssh, all hosts]. Remaining hosts are spares that can join the cluster. With roles, such as app=3
     #[arg(
         long,
         alias = "node-count",

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
-/// A cluster of one node, which ends with this value.
+/// A cluster, which ends with this value.
 pub struct Cluster {
     node: Child,
     directory: TempDir,
@@ -15,6 +15,10 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn start() -> Cluster {
+        Cluster::of_machines(1)
+    }
+
+    pub fn of_machines(count: u8) -> Cluster {
         let (directory, scripts) = (
             TempDir::new_in("/var/tmp").expect("there is a temporary directory"),
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts"),
@@ -27,6 +31,7 @@ impl Cluster {
         let mut node = Command::new(scripts.join("kubernetes-node"));
         node.args([".", "tribunal.tar", "with-python.tar", "python.tar", "etcd.tar", "redis.tar"])
             .current_dir(&directory)
+            .env("TRIBUNAL_MACHINES", count.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut cluster = Cluster { node: node.spawn().expect("the script starts"), directory };

@@ -32,10 +32,10 @@ const LASTING: [&str; 6] = [
 ];
 
 impl Cluster {
-    /// Starts a cluster whose project has the examples, and `mended.yaml`, the twin of `web.yaml`.
+    /// Starts a cluster of two machines, whose project has the examples, and `mended.yaml`, the twin of `web.yaml`.
     fn with_examples() -> Cluster {
         let (cluster, examples) = (
-            Cluster::start(),
+            Cluster::of_machines(2),
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../targets/systems/examples/pods"),
         );
         for name in ["etcd.yaml", "redis.yaml", "web.yaml", "suite.py"] {
@@ -143,14 +143,14 @@ fn soak_reference_nodes_in_pods_get_each_fault_and_a_known_bug_is_found_again() 
     let events = fs::read_to_string(cluster.path("store/latest/nodes/n2/events.log")).unwrap();
     assert!(events.contains("Pod node-1: Killing"), "{events}");
 
-    let bug = "--bug reads-without-quorum --nemesis partition:isolate:primaries --nemesis-interval 2s";
+    let bug = "--bug stale-local-reads --nemesis partition:isolate:one --nemesis-interval 2s";
     cluster.expect(
-        &format!("test raft --on kubernetes --nodes 3 --seed 1 --time-limit 12s {bug}"),
+        &format!("test raft --on kubernetes --nodes 3 --seed 1 --time-limit 6s {bug}"),
         1,
-        &["INVALID"],
+        &["stale read"],
     );
     let run = cluster.path("store/latest").canonicalize().unwrap();
-    cluster.expect(&format!("replay {} --times 2", run.display()), 1, &[]);
+    cluster.expect(&format!("replay {} --times 2", run.display()), 1, &["2 runs in a new namespace"]);
     cluster.expect(&format!("shrink {} --time-budget 60s", run.display()), 1, &["left after"]);
     cluster.await_no_namespace_of_a_run();
 }
@@ -264,9 +264,10 @@ fn soak_helpers_end_their_faults_when_the_controllers_machine_is_lost_and_clean_
     controller.signal(Signal::SIGSTOP as i32).unwrap();
     wait_at_most(60, "the helpers have exited", || {
         sleep(Duration::from_secs(1));
-        cluster.kubectl(
+        let phases = cluster.kubectl(
             "get pods --namespace=shop --selector=tribunal --output=jsonpath={.items[*].status.phase}",
-        ) == "Succeeded Succeeded"
+        );
+        phases.split(' ').all(|phase| phase == "Succeeded")
     });
     let state = cluster
         .kubectl("exec --namespace=shop deployment/web -- python3 -c print(open('/proc/1/status').read())");

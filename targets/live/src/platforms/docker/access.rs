@@ -6,7 +6,7 @@ use super::engine::Engine;
 use super::helper_container::HelperContainer;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::platforms::containers::helper::Helper;
+use crate::platforms::containers::helper_link::Helper;
 use crate::platforms::containers::site::{Site, SiteRequest, Sockets, changed_links, network_identity};
 use history::{Link, LinkFault, NodeId};
 use linux::process::Process;

@@ -3,7 +3,7 @@
 
 use super::engine::Engine;
 use super::{image, leftovers};
-use crate::platforms::containers::helper::{self, Helper};
+use crate::platforms::containers::helper_link::{self, Helper};
 use crate::run_id::{LABEL, RunId};
 use std::io;
 use std::path::Path;
@@ -28,7 +28,7 @@ pub struct HelperContainer {
 
 /// Runs as the program in that container.
 pub fn serve() {
-    helper::serve(io::stdin().lock(), io::stdout());
+    helper_link::serve(io::stdin().lock(), io::stdout());
 }
 
 impl HelperContainer {

@@ -6,7 +6,7 @@ use super::programs::{COMMAND, LEASE};
 use super::roster::Roster;
 use super::startup;
 use super::watch::Watch;
-use crate::platforms::containers::helper::Helper;
+use crate::platforms::containers::helper_link::Helper;
 use crate::platforms::containers::site::SiteRequest;
 use cluster::HarnessError;
 use serde_json::{Value, json};

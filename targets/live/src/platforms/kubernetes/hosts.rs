@@ -13,7 +13,7 @@ use crate::control::namespaces::NamespaceRequest;
 use crate::control::node_control::NodeControl;
 use crate::network::Network;
 use crate::platform::{ChildProcess, Disruption, Endpoint, Hosts, Orchestrator, PORTS, Placement};
-use crate::platforms::containers::helper::{Helper, Mirror, report_loss};
+use crate::platforms::containers::helper_link::{Helper, Mirror, report_loss};
 use crate::platforms::containers::site::SiteRequest;
 use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig};
 use history::NodeId;
@@ -24,7 +24,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Command;
 use std::sync::{Arc, Mutex, Weak};
-use std::thread::{self, sleep};
+use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -73,6 +73,8 @@ pub struct PodHosts {
     environment: Vec<(String, String)>,
     /// The nodes whose present processes are ready.
     ready: Mutex<BTreeSet<NodeId>>,
+    /// The thread that follows the pods until the end of the watch.
+    follower: Mutex<Option<JoinHandle<()>>>,
     claim: Claim,
 }
 
@@ -117,6 +119,7 @@ impl PodHosts {
             disruptions: Disruptions::new(footprint.clone(), Arc::clone(&watch), setting.helpers.patience),
             processes: Arc::new(Processes::new(Arc::clone(&watch), machines)),
             ready: Mutex::default(),
+            follower: Mutex::default(),
             setting,
             relay,
             mirror,
@@ -127,11 +130,12 @@ impl PodHosts {
         });
 
         let following = Arc::downgrade(&hosts);
-        thread::spawn(move || {
-            while following.upgrade().map(|hosts| hosts.follow(&mut logs)).is_some() {
+        *locked(&hosts.follower) = Some(thread::spawn(move || {
+            while !watch.is_over() {
+                following.upgrade().iter().for_each(|hosts| hosts.follow(&mut logs));
                 sleep(POLL_INTERVAL);
             }
-        });
+        }));
 
         // A new Service leads to its pods a moment after they are ready. One may also have none.
         let begin = Instant::now();
@@ -151,9 +155,6 @@ impl PodHosts {
 
     /// Passes on the present pods to the mirror, the helpers and the logs.
     fn follow(&self, logs: &mut Logs) {
-        if self.processes.watch.is_over() {
-            return;
-        }
         // The loss of a helper ends the run.
         let _lost = self.publish_addresses();
         for (node, pod) in self.shown.keys().filter_map(|node| Some((*node, self.pod(*node)?))) {
@@ -362,6 +363,10 @@ impl Hosts for PodHosts {
     }
 
     fn clean_up(&self) -> Result<(), String> {
+        // What pods log while they are removed must not reach the checks of logs.
+        self.processes.watch.end();
+        let _panicked = locked(&self.follower).take().map(JoinHandle::join);
+
         self.processes.machines.close();
         self.relay.close();
         self.claim.release()

@@ -7,7 +7,7 @@ use super::watch::Watch;
 use crate::control::namespaces::NamespaceRequest;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
-use crate::platforms::containers::helper::Helper;
+use crate::platforms::containers::helper_link::Helper;
 use crate::platforms::containers::site::{Reported, SiteRequest, changed_links};
 use cluster::HarnessError;
 use history::{Link, NodeId};

@@ -58,6 +58,15 @@ impl Manifests {
                 ));
             }
         }
+
+        let mut seen = BTreeSet::new();
+        if let Some(twice) =
+            objects.iter().find(|it| !name(it).is_empty() && !seen.insert((text(&it["kind"]), name(it))))
+        {
+            let error =
+                HarnessError::new("use the manifests", format!("they have {} twice", titles(&[twice])));
+            return Err(error.advise("Name only the files of one variant of the system."));
+        }
         Ok(Manifests(objects))
     }
 

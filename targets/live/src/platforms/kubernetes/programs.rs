@@ -2,7 +2,7 @@
 
 use super::footprint::Footprint;
 use crate::controller_pipe::await_controller;
-use crate::platforms::containers::helper;
+use crate::platforms::containers::helper_link;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::signal::{SigSet, Signal};
 use std::error::Error;
@@ -67,7 +67,7 @@ fn serve() -> Result<(), Box<dyn Error>> {
     stream.set_write_timeout(Some(LEASE))?;
     let closing = stream.try_clone()?;
     thread::spawn(move || events.recv().map(|_| closing.shutdown(Shutdown::Both)));
-    helper::serve(BufReader::new(stream.try_clone()?), stream);
+    helper_link::serve(BufReader::new(stream.try_clone()?), stream);
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use super::kubectl::Kubectl;
 use super::objects::{list, name, tcp_port, text};
-use crate::platforms::containers::helper::Mirror;
+use crate::platforms::containers::helper_link::Mirror;
 use cluster::HarnessError;
 use serde_json::Value;
 use std::io;

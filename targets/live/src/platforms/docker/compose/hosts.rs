@@ -6,7 +6,7 @@ use crate::control::node_control::NodeControl;
 use crate::control::transport::Transport;
 use crate::network::Network;
 use crate::platform::{ChildProcess, Endpoint, Hosts, PORTS, Placement};
-use crate::platforms::containers::helper::{Mirror, report_loss};
+use crate::platforms::containers::helper_link::{Mirror, report_loss};
 use crate::platforms::containers::site::SiteRequest;
 use crate::platforms::docker::access::Access;
 use crate::platforms::docker::container::output_command;
