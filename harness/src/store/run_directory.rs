@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 /// The name of the file in the run directory with the definition of the system under test. Built-in protocols have none.
 pub const DEFINITION_FILE: &str = "system.toml";
@@ -391,13 +391,22 @@ impl RunDirectory {
     pub fn read_test_file(&self) -> Result<Option<TestFile>, HarnessError> {
         let path = self.path.join("test.json");
         let doing = || format!("read {}", path.display());
-        match fs::read(&path) {
+        match read_regular(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(HarnessError::new(doing(), error)),
             Ok(bytes) => {
                 serde_json::from_slice(&bytes).map(Some).map_err(|error| HarnessError::new(doing(), error))
             }
         }
+    }
+}
+
+/// Reads a file of a run. In one that came from elsewhere, it may be a named pipe or a link to a device, which would never end.
+pub(super) fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
+    if fs::metadata(path)?.is_file() {
+        fs::read(path)
+    } else {
+        Err(io::Error::other("it is no regular file"))
     }
 }
 
@@ -419,11 +428,30 @@ pub fn create_numbered(parent: &Path, name: &str) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Creates or replaces the link `at` to `to`. A file that is not a link belongs to the user and stays.
+/// Returns whether `at` is a link to a run beside or below it, as Tribunal makes them. The name of a run begins with its date.
+pub(super) fn is_link_to_run(at: &Path) -> bool {
+    let Ok(to) = fs::read_link(at) else { return false };
+    let is_below =
+        to.components().all(|part| matches!(part, Component::Normal(_))) && to.components().count() <= 2;
+    let has_date =
+        to.file_name().is_some_and(|name| name.as_encoded_bytes().first().is_some_and(u8::is_ascii_digit));
+    is_below && (has_date || at.join("test.json").is_file())
+}
+
+/// Creates or replaces the link `at` to `to`. Anything but a link to a run belongs to the user and stays.
 fn link(at: &Path, to: &Path) -> io::Result<()> {
-    if at.is_symlink() {
-        fs::remove_file(at)?;
+    if is_link_to_run(at) {
+        fs::remove_file(at)
+            .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+    } else if let Ok(other) = fs::read_link(at)
+        && !is_link_to_run(at)
+    {
+        return Err(io::Error::other(format!(
+            "it is a link to {}, which is no run; move it away",
+            other.display()
+        )));
     }
+
     match symlink(to, at) {
         // Another run created the link at the same moment.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && at.is_symlink() => Ok(()),

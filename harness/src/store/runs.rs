@@ -1,6 +1,6 @@
 //! Finds and deletes the recorded runs of a store.
 
-use super::run_directory::{RunDirectory, TestFile};
+use super::run_directory::{RunDirectory, TestFile, is_link_to_run, read_regular};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
@@ -76,7 +76,7 @@ pub fn unreadable(directory: &Path, error: io::Error) -> HarnessError {
 fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
     let run = RunDirectory { path };
     let test = run.read_test_file().ok()??;
-    let verdict = fs::read(run.path.join("verdict.json")).ok();
+    let verdict = read_regular(&run.path.join("verdict.json")).ok();
     let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
     let changed =
         fs::metadata(run.history_path()).or_else(|_| fs::metadata(&run.path)).ok()?.modified().ok()?;
@@ -130,7 +130,7 @@ impl ListedRun {
 /// the directory if it is empty.
 pub fn remove_if_empty(directory: &Path) {
     let latest = directory.join("latest");
-    if latest.is_symlink() && !latest.exists() {
+    if is_link_to_run(&latest) && !latest.exists() {
         // The next run creates it again.
         let _gone = fs::remove_file(latest);
     }

@@ -302,3 +302,18 @@ fn ci_systems_get_annotations_a_summary_and_junit() {
     let junit = fs::read_to_string(store.path().join("latest/junit.xml")).expect("it was written");
     assert!(junit.contains("failures=\"1\"") && junit.contains("<failure message=\"stale read"), "{junit}");
 }
+
+#[test]
+fn a_link_of_the_user_stays_and_a_named_pipe_does_not_hold_up_the_list() {
+    let store = tempfile::tempdir().unwrap();
+    let (latest, stranger) = (store.path().join("latest"), store.path().join("other/run"));
+    symlink("/mnt/releases/v2", &latest).unwrap();
+    fs::create_dir_all(&stranger).unwrap();
+    nix::unistd::mkfifo(&stranger.join("test.json"), nix::sys::stat::Mode::S_IRWXU).unwrap();
+
+    let ended =
+        run(&["test", "raft", "--on", "sim", "--time-limit", "2s", "--nemesis", "none"], store.path());
+    assert!(ended.code == Some(0) && ended.err.contains("which is no run"), "{}", ended.transcript());
+    assert_eq!(fs::read_link(&latest).unwrap().to_str(), Some("/mnt/releases/v2"));
+    assert!(run(&["runs"], store.path()).out.contains("raft"));
+}
