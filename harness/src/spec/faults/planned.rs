@@ -11,7 +11,7 @@ use cluster::HarnessError;
 use cluster::internal::FaultSupport;
 use history::internal::{End, Kind, Trigger};
 use history::{FaultKind, Rng};
-use nemesis::internal::{Intent, Need, Order, Plan, Request, Schedule, Selection, describe};
+use nemesis::internal::{Effect, Intent, Need, Order, Plan, Request, Schedule, Selection, describe};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -179,6 +179,9 @@ impl FaultPlanner<'_> {
         };
         // A swarm may add a fault that needs a leader.
         schedule.retain(|fault| !fault.needs_leader() || system.reports_leader());
+        // And it may leave out the partitions of which a tour consists.
+        let has_partition = schedule.requests().any(|fault| fault.intent.effect() == Effect::Partition);
+        schedule.order.tour &= has_partition;
         Ok(schedule)
     }
 

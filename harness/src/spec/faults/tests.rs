@@ -165,6 +165,19 @@ fn a_swarm_equals_the_faults_that_it_chose() {
 }
 
 #[test]
+fn a_swarm_without_partitions_has_no_tour_and_can_be_repeated() {
+    let drawn = |seed| {
+        planned_for("raft", &["--swarm", "--nemesis", "partition,kill,pause,tour"], seed).unwrap().nemesis
+    };
+    let lists = Vec::from_iter((0..20).map(drawn));
+    assert!(
+        lists.iter().any(|list| !list.contains("partition"))
+            && lists.iter().any(|list| list.contains("tour"))
+    );
+    lists.iter().for_each(|list| drop(planned_with(&["--nemesis", list]).unwrap()));
+}
+
+#[test]
 fn partitions_last_about_as_long_as_a_timeout_that_the_definition_names() {
     let directory = tempfile::tempdir().unwrap();
     let planned = |timeouts: &str| {
