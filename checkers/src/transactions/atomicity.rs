@@ -128,7 +128,11 @@ impl Checker for AtomicityWithAborts {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        self.0.report_with(history, &[(Time::ZERO, Time::NEVER)])
+        let mut report = self.0.report_with(history, &[(Time::ZERO, Time::NEVER)]);
+        if report.verdict == crate::Verdict::Valid {
+            report.summary += "; whether each abort had a reason (AC4) is not checked at this level";
+        }
+        report
     }
 }
 

@@ -93,8 +93,17 @@ impl Registry {
         let (name, rest) = fault.split_once(':').map_or((fault, None), |(name, rest)| (name, Some(rest)));
         let kind = self.kind(name)?;
 
+        // `kill@new-leader:one` has the words of its fault after the event.
+        let misplaced = |trigger: &str| {
+            let mut splits = trigger.match_indices(':').map(|(at, _)| trigger.split_at(at));
+            let (event, words) = splits.find(|(event, _)| self.parse_trigger(event).is_ok())?;
+            Some(format!("the event comes last; write {fault}{words}@{event}"))
+        };
+
         let requests = || {
-            let when = trigger.map(|trigger| self.parse_trigger(trigger)).transpose()?;
+            let when = trigger
+                .map(|trigger| self.parse_trigger(trigger).map_err(|why| misplaced(trigger).unwrap_or(why)));
+            let when = when.transpose()?;
             // A fault that waits for a trigger hits the node at which that happens.
             let usual_nodes = self.own.get(kind.name()).filter(|words| when.is_none() && !words.is_empty());
 

@@ -118,6 +118,7 @@ fn mistakes_are_refused_with_a_remedy() {
         ("kill:lasting=1s@end", "have no effect with rounds or @end"),
         ("paced", "paced only orders faults"),
         ("kill,rounds,sparse", "faults come one at a time"),
+        ("kill:one@new-leader:lasting=1s", "write kill:one:lasting=1s@new-leader"),
         ("kill@started@end", "cannot come @end too"),
     ] {
         let error = shop().parse_list(list).unwrap_err().to_string();

@@ -316,6 +316,20 @@ mod tests {
     }
 
     #[test]
+    fn shipped_systems_that_an_application_uses_keep_their_own_programs() {
+        let text = "name = 'a'\nroles = { cache = 1, store = 1, bus = 1 }\nprocess = [{ role = 'cache', use = 'redis' }, \
+                    { role = 'store', use = 'etcd' }, { role = 'bus', use = 'nats' }]";
+        let definition = Description::parse(text, None).unwrap();
+        let program = |variables: &crate::Variables| {
+            variables.render(&definition.processes_of(NodeId(variables.node.id))[0].start[0]).unwrap()
+        };
+        assert_eq!(
+            Vec::from_iter(definition.imaginary_variables().iter().map(program)),
+            ["redis-server", "etcd", "nats-server"]
+        );
+    }
+
+    #[test]
     fn a_setting_changes_the_size_of_a_role() {
         let system = SystemSpec::Defined(Arc::new(Description::parse(SHOP, None).unwrap()));
         let set = |setting: &str| system.clone().with_options(&[setting.to_owned()], &[]);

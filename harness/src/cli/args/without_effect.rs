@@ -73,6 +73,12 @@ pub fn warn_without_effect(args: &TestArgs) {
     let types_program = args.infrastructure.engine.static_binary != program::static_of_environment();
     let simulated = target.is_simulated;
 
+    // A login may succeed without it, and then nothing else would mention it.
+    let key = args.infrastructure.ssh.key.as_ref();
+    if let Some((key, why)) = key.and_then(|key| Some((key.display(), std::fs::metadata(key).err()?))) {
+        crate::cli::terminal::warn(&format!("--key has no effect: cannot read {key}: {why}"));
+    }
+
     let has_setting = args.set.iter().any(|setting| !setting.starts_with("nodes."));
     if has_setting && target.has_given_nodes && target.disks == Disks::Foreign {
         crate::cli::terminal::warn(

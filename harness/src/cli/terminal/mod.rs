@@ -11,7 +11,9 @@ use cluster::HarnessError;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Write as _, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::{EnvFilter, Registry};
 
 /// Whether standard output is only for [`data`].
 static IS_JSON: AtomicBool = AtomicBool::new(false);
@@ -53,7 +55,29 @@ pub fn data(value: impl FnOnce() -> Value) {
 pub fn start_logging() {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,fuser=off"));
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
-    let _ = lines.with_writer(|| escape::EscapedStderr).try_init();
+    let lines = lines.with_writer(|| escape::EscapedStderr);
+
+    // Times and modules help only someone who has asked for a log.
+    let _ = match std::env::var_os(EnvFilter::DEFAULT_ENV) {
+        Some(_) => lines.try_init(),
+        None => lines.event_format(LikeWarnings).try_init(),
+    };
+}
+
+/// Formats a log line as [`warn`] does.
+struct LikeWarnings;
+
+impl FormatEvent<Registry, DefaultFields> for LikeWarnings {
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, Registry, DefaultFields>,
+        mut writer: Writer<'_>,
+        event: &tracing::Event<'_>,
+    ) -> std::fmt::Result {
+        writer.write_str("tribunal: ")?;
+        context.format_fields(writer.by_ref(), event)?;
+        writeln!(writer)
+    }
 }
 
 /// Prints text to standard output. If that fails, the error is printed, but does not affect the exit code.
