@@ -154,7 +154,7 @@ mod tests {
     }
 
     /// Together these lines set every option to a value other than its default. `␣` is a blank within a word.
-    const LINES: [&str; 8] = [
+    const LINES: [&str; 10] = [
         "raft",
         "raft --on docker --compose compose.yaml",
         "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged",
