@@ -203,7 +203,8 @@ impl Coverage {
         match summary.count(Phase::Main) {
             0 => unknown_reasons.push(format!("nothing succeeded in the main phase{}", remedy(None))),
             few if few < MIN_SUCCESSES => unknown_reasons.push(format!(
-                "only {few} calls succeeded in the main phase; at least {MIN_SUCCESSES} are needed{}",
+                "only {few} {} succeeded in the main phase; at least {MIN_SUCCESSES} are needed{}",
+                if few == 1 { "call" } else { "calls" },
                 remedy(None)
             )),
             _ => {}

@@ -18,7 +18,7 @@ impl Consent for User {
         }
 
         let (argument, commands) = (&request.argument, request.commands());
-        let why = format!("it uses {argument}, which only run directories may do that were recorded here");
+        let why = format!("it uses {argument}, and was copied or changed after it was recorded");
         let refused = HarnessError::new(request.doing, why);
         let advice = "If you trust its author, add --trust.";
 

@@ -46,7 +46,10 @@ fn run(mut search: Search, place: Option<String>) -> Result<Exit, HarnessError> 
     let is_reproduced = search.minimize(progress::show);
     progress::show("");
     if !is_reproduced {
-        terminal::warn(&search.why_not_reproduced());
+        // After an error, the runs have shown nothing about the anomaly.
+        if search.last_error.is_none() {
+            terminal::warn(&search.why_not_reproduced());
+        }
         return Ok(search.last_error.map_or(Exit::Unknown, |error| terminal::fail(&error, Exit::Harness)));
     }
 

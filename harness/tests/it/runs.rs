@@ -171,7 +171,7 @@ fn a_file_from_another_machine_cannot_choose_programs_files_or_hosts() {
         let files = json!({"test.json": test.to_string(), "history.jsonl": text("history.jsonl")});
         fs::write(&file, json!({"tribunal_run": 1, "files": files}).to_string()).expect("the store is ours");
         let refused = run(&["replay", file.to_str().expect("it is text")], store.path());
-        let expected = format!("it uses {what}, which only run directories may do");
+        let expected = format!("it uses {what}, and was copied or changed");
         assert!(refused.code == Some(254) && refused.err.contains(&expected), "{}", refused.transcript());
     }
 }

@@ -13,7 +13,8 @@ pub const PODS: FaultType = FaultType {
             "rollout",
             "all pods of its StatefulSet or Deployment are replaced, as by `kubectl rollout restart`",
         ),
-        Variant::new("scale", "its StatefulSet or Deployment has one replica less"),
+        Variant::new("scale", "its StatefulSet or Deployment has one replica less; only if it is named")
+            .not_in_swarms(),
         Variant::new(
             "force",
             "it is deleted without grace, and may still run beside its successor; only if it is named",
@@ -25,7 +26,8 @@ pub const PODS: FaultType = FaultType {
 };
 
 fn draw(draw: &Draw<'_>, rng: &mut Rng) -> Intent {
-    // A forced deletion breaks the promise of a StatefulSet that each of its pods runs only once.
+    // A forced deletion breaks the promise of a StatefulSet that each of its pods runs only once. And Kubernetes ends all other
+    // variants by itself, but restores no replicas.
     let usual = Vec::from_iter(PODS.variants.iter().filter(|variant| variant.is_in_swarms));
     let open = || if draw.is_sure { usual.first() } else { rng.pick(&usual) }.copied();
     draw.intent(draw.given.variant.or_else(open).map_or("", |variant| variant.name))

@@ -113,9 +113,15 @@ pub trait Cluster {
         None
     }
 
-    /// Returns what there is to know if an orchestrator runs the nodes, and so starts killed ones before their repair.
+    /// Returns what there is to know if an orchestrator runs the nodes.
     #[doc(hidden)]
     fn orchestration(&self) -> Option<crate::internal::Orchestration> {
+        None
+    }
+
+    /// Returns how the way of the clients to the nodes has failed during the run, if it has. The system is not to blame for that.
+    #[doc(hidden)]
+    fn relay_failure(&self) -> Option<String> {
         None
     }
 

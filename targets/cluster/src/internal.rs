@@ -83,4 +83,6 @@ impl From<ClusterEvent> for Reported {
 pub struct Orchestration {
     /// The environment variables with the namespace and the addresses of Services.
     pub environment: Vec<(String, String)>,
+    /// When a pod or a Service has last sent data to this machine.
+    pub last_answer: std::sync::Arc<std::sync::Mutex<Option<std::time::Instant>>>,
 }

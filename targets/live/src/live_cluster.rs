@@ -298,9 +298,11 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn orchestration(&self) -> Option<Orchestration> {
-        Some(Orchestration {
-            environment: self.running.as_ref()?.cluster.hosts.orchestrator()?.environment(),
-        })
+        Some(self.running.as_ref()?.cluster.hosts.orchestrator()?.for_commands())
+    }
+
+    fn relay_failure(&self) -> Option<String> {
+        self.running.as_ref()?.cluster.hosts.relay_failure()
     }
 
     fn spares(&self) -> Vec<NodeId> {

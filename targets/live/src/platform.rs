@@ -227,6 +227,12 @@ pub trait Hosts: Send + Sync {
         None
     }
 
+    /// Returns how a helper that carries the connections of clients has failed, if one has. May block.
+    #[doc(hidden)]
+    fn relay_failure(&self) -> Option<String> {
+        None
+    }
+
     /// Returns what starts and replaces the processes of the nodes, if that is not this program.
     #[doc(hidden)]
     fn orchestrator(&self) -> Option<&dyn Orchestrator> {
@@ -343,8 +349,8 @@ pub trait Orchestrator {
     /// Returns how long it may take to start a node.
     fn patience(&self) -> Duration;
 
-    /// Returns the environment variables by which commands of the user find the cluster.
-    fn environment(&self) -> Vec<(String, String)>;
+    /// Returns how commands of the user find the cluster.
+    fn for_commands(&self) -> cluster::internal::Orchestration;
 
     /// Disrupts these nodes, and waits until that shows.
     fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult;

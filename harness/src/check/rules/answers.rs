@@ -3,6 +3,7 @@
 //! A raw socket that is connected to an address gets a copy of each packet from that address, and of no other (raw(7)). It needs
 //! `CAP_NET_RAW` in the network namespace of the clients. In virtual time, the simulator knows the packets.
 
+use cluster::internal::Orchestration;
 use linux::virtual_time::internal as world;
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use protocols::rpc::NodeAddresses;
@@ -10,6 +11,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{IpAddr, UdpSocket};
 use std::path::PathBuf;
+use std::sync::PoisonError;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -79,6 +81,13 @@ pub fn during<T>(variables: &Variables, work: impl FnOnce() -> T) -> (T, Answer<
         drop(working);
         (result, listener.join().unwrap_or(Answer::Unobserved))
     })
+}
+
+/// The same for pods, whose data passes through a relay.
+pub fn of_pods<T>(pods: &Orchestration, work: impl FnOnce() -> T) -> (T, Answer<Instant>) {
+    let (begin, result) = (Instant::now(), work());
+    let last = *pods.last_answer.lock().unwrap_or_else(PoisonError::into_inner);
+    (result, last.filter(|last| *last >= begin).map_or(Answer::None, Answer::At))
 }
 
 /// Asks the simulator for the last answer since `begin`.

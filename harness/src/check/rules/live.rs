@@ -12,8 +12,9 @@ use super::{failed_start, finding, operations, undecided};
 use crate::check::fault_results::fault_attempts;
 use crate::spec::rules::{Check, Method, When, client_variables};
 use checkers::Report;
+use cluster::internal::Orchestration;
 use cluster::{Cluster, HarnessError};
-use history::{Event, FaultKind, History, Time};
+use history::{Event, History, Time};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -71,6 +72,8 @@ struct Watch {
     variables: Variables,
     /// Whether the addresses in these lead through a helper container, which published ports do not.
     is_relayed: bool,
+    /// The pods that these lead to, if they do.
+    pods: Option<Orchestration>,
     /// An instant, and its time in the history.
     clock: (Instant, Time),
     abort: Arc<AtomicBool>,
@@ -97,14 +100,12 @@ impl LiveChecks {
         failed_start::check(definition, cluster, &directory)?;
 
         let is_of_helper = |(_, ip): &(_, IpAddr)| ip.is_loopback() || ip.is_multicast();
-        let orchestration = cluster.orchestration();
-        let is_relayed = orchestration.is_some()
-            || definition.has_containers() && cluster.addresses().iter().any(is_of_helper);
-        let environment = orchestration.unwrap_or_default().environment;
+        let is_relayed = definition.has_containers() && cluster.addresses().iter().any(is_of_helper);
+        let pods = cluster.orchestration();
 
         for check in checks.iter().filter(|check| check.is_live() && !check.command.is_empty()) {
             let check = &mut check.clone();
-            check.environment.clone_from(&environment);
+            check.environment = pods.clone().unwrap_or_default().environment;
             if let Method::Replicas(_) = check.method {
                 all.replicas.push(ReplicaCheck::start(check, (definition, &directory), cluster, stop)?);
                 continue;
@@ -117,6 +118,7 @@ impl LiveChecks {
                     .ok_or_else(|| HarnessError::new("start the checks", "no node is running"))?
                     .in_run(&directory),
                 is_relayed,
+                pods: pods.clone(),
                 clock: (Instant::now(), cluster.now()),
                 abort: Arc::clone(&all.abort),
                 violated: Arc::clone(violated),
@@ -219,6 +221,10 @@ impl Looks {
         let had_fault = |end: Time| {
             history.entries().iter().any(|it| it.time < end && matches!(it.event, Event::Inject(_)))
         };
+        if let Some(why) = violation.as_ref().and_then(|_| cluster.relay_failure()) {
+            return undecided(check, &format!("it failed, but so did the way of its connections: {why}"));
+        }
+
         match (violation, &check.method, error) {
             (Some(_), Method::Output(When::Eventually, _), _)
                 if cluster.serving().len() < cluster.nodes().len() =>
@@ -249,21 +255,17 @@ impl Looks {
 fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cluster) -> Report {
     let addresses = cluster.addresses();
     let share_loopback = addresses.len() > 1 && addresses.iter().any(|(_, ip)| ip.is_loopback());
-    let is_shared = share_loopback || history.ops().len() > 0;
-
-    // An orchestrator starts a killed node before the repair, so a suite may well have reached it.
-    let mut faults = fault_attempts(history);
-    let kills = faults.iter_mut().filter(|fault| fault.kind == FaultKind::Kill);
-    kills.filter(|_| cluster.orchestration().is_some()).for_each(|kill| kill.victims.clear());
-    if let Some(why) = suite::missed_the_faults(passes, &faults, &cluster.nodes(), is_shared) {
+    // Through a relay, the probe for the leader gets answers too.
+    let has_others = if cluster.orchestration().is_some() { cluster.has_leader() } else { share_loopback };
+    let is_shared = has_others || history.ops().len() > 0;
+    if let Some(why) = suite::missed_the_faults(passes, &fault_attempts(history), &cluster.nodes(), is_shared)
+    {
         return undecided(check, &why);
     }
 
     let all = |answer| passes.iter().all(|pass| pass.answer == answer);
     let limit = if all(Answer::None) {
         "; no node has answered it"
-    } else if cluster.orchestration().is_some() {
-        "; whether it reached the pods is not observed"
     } else if all(Answer::Unobserved) {
         "; whether it reached the nodes can be observed only as root on their machine, or with --on netns"
     } else if is_shared {
@@ -362,10 +364,10 @@ impl Watch {
         let is_suite = matches!(self.check.method, Method::Suite { .. });
 
         let begin = time(Instant::now());
-        let (look, answer) = if is_suite && !self.is_relayed {
-            answers::during(&self.variables, run)
-        } else {
-            (run(), Answer::Unobserved)
+        let (look, answer) = match &self.pods {
+            Some(pods) if is_suite => answers::of_pods(pods, run),
+            None if is_suite && !self.is_relayed => answers::during(&self.variables, run),
+            _ => (run(), Answer::Unobserved),
         };
         let end = time(Instant::now());
 

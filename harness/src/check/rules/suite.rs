@@ -147,7 +147,7 @@ pub fn missed_the_faults(
 
     Some(match idle {
         Some(Pass { begin, end, .. }) => format!(
-            "it passed from {begin} to {end} without an answer of any node; let it use the addresses in TRIBUNAL_HOST_…, turn \
+            "it passed from {begin} to {end} without an answer of any node; let it use the addresses in TRIBUNAL_HOST_… or TRIBUNAL_SERVICE_…, turn \
              off cached results, and let it wait while the system is down"
         ),
         None => "it did not work with the system during any fault; raise --time-limit".to_owned(),

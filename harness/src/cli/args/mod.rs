@@ -192,7 +192,7 @@ pub struct WardenArgs {
 /// Arguments of `tribunal doctor`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(
-    after_help = "Exit codes: 0 if every target selected by --on, --hosts, --containers, --compose or --docker-command can be \
+    after_help = "Exit codes: 0 if every target selected by --on, --hosts, --containers, --compose, --docker-command, --kube-context or --namespace can be \
         used, or without these flags at least one target; 2 otherwise. A target can be used even if it does not support every fault."
 )]
 pub(crate) struct DoctorArgs {

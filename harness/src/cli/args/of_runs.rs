@@ -90,7 +90,7 @@ pub struct MoreReplayArgs {
 /// Arguments of `tribunal shrink`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(
-    after_help = "Leaves out faults, operations, nodes, clients and time until nothing can be left out. The result is a run of its
+    after_help = "Leaves out faults, operations, nodes, clients and time until nothing can be left out. The result is a run of its \
 own, with a file bug.tribunal that `tribunal replay` accepts on any machine.
 
 Exit codes: 1 if a smaller run was found or the run was minimal, 2 if the anomaly did not occur again."

@@ -68,7 +68,7 @@ pub fn differences(
     match (in_one_spelling(&baseline.options, &measured, syntax), in_one_spelling(options, &systems, syntax)) {
         (Some(before), Some(now)) if before == now => {}
         (Some(before), Some(now)) => warnings.push(format!(
-            "the baseline was measured with other options: {} instead of {}",
+            "the baseline was measured with other options. It has `{}`, and this comparison has `{}`",
             quote_for_shell(&before),
             quote_for_shell(&now)
         )),
@@ -159,7 +159,10 @@ mod tests {
         assert_eq!(differences("raft etcd", "", "--rate 5").unwrap().len(), 2);
         let other = differences("raft", "atomic: linearizable", "--nemesis kill").unwrap();
         assert!(other[0].ends_with("not for atomic: linearizable"), "{other:?}");
-        assert!(other[1].ends_with("packets instead of --on sim --nemesis kill"), "{other:?}");
+        assert!(
+            other[1].ends_with("packets`, and this comparison has `--on sim --nemesis kill`"),
+            "{other:?}"
+        );
         let later = Comparison { options: words("--unheard-of"), ..before.clone() };
         let unknown = super::differences(&later, &plan("raft", "", ""), &CommandLine).unwrap();
         assert!(unknown[0].ends_with("does not support all of them: --unheard-of"), "{unknown:?}");

@@ -192,6 +192,21 @@ fn soak_redis_in_pods_loses_writes_and_only_a_server_that_drains_survives_a_roll
     cluster.expect("init --manifests mended.yaml", 0, &["tribunal test ./tribunal.toml --on kubernetes"]);
     cluster.expect(&format!("test tribunal.toml {rollout}"), 0, &["VALID under pod"]);
 
+    let idle = "test mended.yaml --on kubernetes --nemesis pod:delete:one --time-limit 5s --nemesis-interval 2s -- true";
+    cluster.expect(idle, 2, &["without an answer of any node"]);
+
+    // The loss of the relay resets all connections, which is not the server's fault.
+    let test = cluster.command(&format!("test mended.yaml {rollout}"), "lost").spawn().unwrap();
+    wait_at_most(120, "a rollout has begun", || {
+        fs::read_to_string(cluster.path("lost/latest/history.jsonl"))
+            .is_ok_and(|history| history.contains("rollout"))
+    });
+    cluster.kubectl(
+        "delete pods --all-namespaces --selector=app.kubernetes.io/name=tribunal-clients --wait=false",
+    );
+    let ended = ProgramResult::of(test.wait_with_output().unwrap());
+    assert!(ended.code == Some(255) && !ended.out.contains("INVALID"), "{}", ended.transcript());
+
     let client = "[client]\nrole = 'web'\nport = 8080\nservice = 'web'\ndriver = 'http'\nget = { request = 'GET /' }\n\
                   [workloads.pages.operations]\nget = {}\n[[check]]\nname = 'a'\nlog = 'Traceback'";
     fs::write(
@@ -276,9 +291,21 @@ fn soak_helpers_end_their_faults_when_the_controllers_machine_is_lost_and_clean_
     others.iter().chain([&controller]).for_each(|process| drop(process.signal(Signal::SIGKILL as i32)));
     up.wait().unwrap();
     assert!(!cluster.is_sound("shop"));
-    cluster.expect("clean", 0, &["has left in namespace shop of context admin"]);
+    // As on another machine, which has no record of the run.
+    fs::remove_dir_all(cluster.path("state-of-user")).unwrap();
+    cluster.expect("clean --namespace shop", 0, &["has left in namespace shop of context admin"]);
     wait_at_most(60, "it is scaled up again", || cluster.is_sound("shop"));
-    assert!(!cluster.expect("clean --namespace shop", 0, &[]).out.contains("has left"));
+
+    let mut up = cluster.command("up mended.yaml --on kubernetes", "own").spawn().unwrap();
+    wait_at_most(120, "the pods are up", || cluster.path("own/latest").exists());
+    assert!(
+        !cluster.expect("clean --kube-context admin", 0, &[]).out.contains("removed the namespace"),
+        "its run goes on"
+    );
+    children(up.id()).iter().for_each(|process| drop(process.signal(Signal::SIGKILL as i32)));
+    up.kill().and_then(|()| up.wait()).unwrap();
+    cluster.expect("clean", 0, &["removed the namespace tribunal-"]);
+    cluster.await_no_namespace_of_a_run();
 }
 
 #[test]
@@ -288,6 +315,9 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
     cluster.variant("image.yaml", "python:1", "localhost/missing:1");
     cluster.variant("pending.yaml", "      volumes:", "      nodeSelector: {disk: none}\n      volumes:");
     cluster.variant("global.yaml", "apiVersion: v1\n", "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata: {name: a}\n---\napiVersion: v1\n");
+    let job = "apiVersion: batch/v1\nkind: Job\nmetadata: {name: migrate}\nspec: {backoffLimit: 0, template: {spec: {restartPolicy: Never, \
+               containers: [{name: a, image: 'python:1', command: [python3, -c, 'exit(\"no database\")']}]}}}\n---\napiVersion: v1\n";
+    cluster.variant("job.yaml", "apiVersion: v1\n", job);
     let refuse = |(words, code, texts): (&str, i32, [&str; 2])| {
         let ended = cluster.expect(&format!("test --on kubernetes {words}"), code, &texts);
         assert!(!ended.out.contains("VALID") && !ended.out.contains("UNKNOWN"), "{}", ended.out);
@@ -299,6 +329,7 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
         ("raft --tribunal-image python:1", 255, ["executable file not found", "--tribunal-image"]),
         ("image.yaml -- true", 255, ["localhost/missing:1", "imagePullSecrets"]),
         ("pending.yaml -- true", 255, ["didn't match Pod's node affinity/selector", "stays pending"]),
+        ("job.yaml -- true", 255, ["cannot start the pod migrate-", "no database"]),
         (
             "global.yaml -- true",
             255,
@@ -315,6 +346,9 @@ fn soak_pods_that_cannot_run_get_a_cause_and_a_remedy_and_the_roles_of_the_manua
 
     cluster.deploy("shop");
     cluster.kubectl("label namespace shop pod-security.kubernetes.io/enforce=baseline");
+    cluster.kubectl("set resources --namespace=shop deployment/web --limits=memory=1Gi");
+    cluster.kubectl("rollout status --namespace=shop deployment/web");
+    cluster.kubectl("create quota limits --namespace=shop --hard=limits.memory=16Gi");
     cluster.create_role("pods.md", "Role", "shop");
     cluster.kubectl("create rolebinding tribunal --namespace=shop --role=tribunal --user=user");
     let shop = "--on kubernetes --kube-context user --namespace shop";

@@ -182,18 +182,22 @@ pub async fn restart_exited(injector: Arc<Injector>) {
                 Some(orchestrator) => orchestrator.has_new_process(*id),
                 None => !is_killed && hosts.restarts(*id, has_failed),
             });
-            if !is_due {
-                continue;
-            }
-
-            let started = start_processes(&injector, &[*id]).await;
-            // No other fault reports that an orchestrator's process stays out of the run.
-            if hosts.orchestrator().is_none() || !node.state(|state| state.start_failed) {
-                tokio::spawn(started);
-            } else if let FaultResult::Doubtful(why) = started.await {
-                tracing::warn!("{why}");
+            if is_due && hosts.orchestrator().is_some() {
+                // One that needs a new helper must not hold up the others.
+                tokio::spawn(take_over(Arc::clone(&injector), Arc::clone(node)));
+            } else if is_due {
+                tokio::spawn(start(&injector, &[*id]).await);
             }
         }
+    }
+}
+
+/// Makes the process that an orchestrator has started that of a node. No fault reports a failure of this.
+async fn take_over(injector: Arc<Injector>, node: Arc<Node>) {
+    let started = start_processes(&injector, &[node.id()]).await;
+    let has_failed = node.state(|state| state.start_failed);
+    if let (FaultResult::Doubtful(why), true) = (started.await, has_failed) {
+        tracing::warn!("{why}");
     }
 }
 

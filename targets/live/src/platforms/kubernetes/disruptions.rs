@@ -11,7 +11,7 @@ use history::internal::{Evidence, FaultResult};
 use history::{NodeId, fact};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::thread;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ pub struct Disruptions {
     /// How long a pod may take to start.
     patience: Duration,
     state: Mutex<Unsettled>,
+    warning: Once,
 }
 
 /// What has happened since the last repair.
@@ -36,7 +37,7 @@ struct Unsettled {
 
 impl Disruptions {
     pub fn new(footprint: Footprint, watch: Arc<Watch>, patience: Duration) -> Disruptions {
-        Disruptions { footprint, watch, patience, state: Mutex::default() }
+        Disruptions { footprint, watch, patience, state: Mutex::default(), warning: Once::new() }
     }
 
     /// Disrupts the pods of these nodes or their workloads, and waits until that shows.
@@ -124,6 +125,15 @@ impl Disruptions {
             Err(why) => return FaultResult::Skipped(format!("{node} was skipped: {why}")),
         };
 
+        if pod.owner.kind == "StatefulSet" && !pod.keeps_data {
+            self.warning.call_once(|| {
+                tracing::warn!(
+                    "the pods of {} have no persistent volume, so each loses its data when it is replaced",
+                    pod.owner
+                );
+            });
+        }
+
         // Kubernetes chooses the pod that a workload loses first.
         let is_of_workload = matches!(kind, Disruption::Rollout | Disruption::Scale);
         let affected =
@@ -193,6 +203,10 @@ impl Disruptions {
         if !metadata["labels"][LABEL].is_null() {
             return Err(format!("{owner} has the label `{LABEL}`, so a run has scaled it down already"));
         }
+        // The repair finds the workload in such a list.
+        let listed = self.footprint.scaled(&format!("{}s.apps", owner.kind.to_lowercase()));
+        listed.map_err(|error| error.why)?;
+
         let before = spec["replicas"].as_u64().unwrap_or(1);
         let after = before.checked_sub(1).ok_or_else(|| format!("{owner} has no replicas"))?;
 

@@ -3,19 +3,22 @@
 //! All of it has the label `tribunal` with the id of the run, and nothing else is ever removed.
 
 use super::kubectl::Kubectl;
-use super::objects::{Pod, list, name, text};
+use super::objects::{Pod, is_recent, list, name, text};
 use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 use std::{env, fs};
 
 /// The label of a workload that is scaled down. Its value is the number of replicas to restore.
 pub const REPLICAS: &str = "tribunal-replicas";
 /// The end of the name of the pod that opens the connections of clients. It runs for as long as its controller.
 pub const RELAY: &str = "clients";
+/// How long after its namespace that pod is created, at the latest.
+const START_TIME: Duration = Duration::from_secs(600);
 
 /// Where a run is. It has created the namespace if that is named after it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -90,7 +93,7 @@ impl Footprint {
     /// # Errors
     /// If the cluster refuses.
     pub fn restore_replicas(&self) -> Result<(), HarnessError> {
-        for workload in scaled(&self.kubectl, &format!("{LABEL}={}", self.run))? {
+        for workload in permitted(|kind| self.scaled(kind))? {
             let (metadata, now) = (&workload["metadata"], workload["spec"]["replicas"].as_u64().unwrap_or(1));
             let before = text(&metadata["labels"][REPLICAS]).parse::<u64>().ok();
             // Another number is the later decision of a user.
@@ -109,12 +112,26 @@ impl Footprint {
         Ok(())
     }
 
-    /// Returns whether the controller has ended. The pod of its clients shows that also for one on another machine.
-    fn is_over(&self) -> bool {
-        let relay = self.kubectl.json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "");
-        let relay = relay.map(|pod| Pod::of(&pod)).unwrap_or_default();
-        RunId::parse(&self.run)
-            .is_some_and(|run| relay.has_ended || relay.running().is_none() && run.is_over())
+    /// Returns the workloads of a kind that the run has scaled down.
+    ///
+    /// # Errors
+    /// If they cannot be listed.
+    pub fn scaled(&self, kind: &str) -> Result<Vec<Value>, HarnessError> {
+        labelled(&self.kubectl, kind, &format!("{LABEL}={},{REPLICAS}", self.run))
+    }
+
+    /// Returns whether the controller has ended. The pod of its clients shows that also for one on another machine. A run that
+    /// `may_be_starting` has no such pod yet.
+    fn is_over(&self, may_be_starting: bool) -> bool {
+        let Some(run) = RunId::parse(&self.run) else { return false };
+        match self
+            .kubectl
+            .json("read a pod", &["get", "pod", &format!("{}-{RELAY}", self.run)], "")
+            .map(|pod| Pod::of(&pod))
+        {
+            Ok(relay) => relay.has_ended || relay.running().is_none() && run.is_over(),
+            Err(error) => run.is_over() || error.why.contains("(NotFound)") && !may_be_starting,
+        }
     }
 
     fn clean(&self) -> Result<String, HarnessError> {
@@ -127,13 +144,26 @@ impl Footprint {
     }
 }
 
-/// Returns the workloads with this label that are scaled down. A user who may not list them has scaled none.
-fn scaled(kubectl: &Kubectl, label: &str) -> Result<Vec<Value>, HarnessError> {
-    let arguments = ["get", "statefulsets.apps,deployments.apps", &format!("--selector={label},{REPLICAS}")];
-    match kubectl.json(&format!("list the workloads in {}", kubectl.place()), &arguments, "") {
-        Err(error) if error.why.contains("(Forbidden)") => Ok(Vec::new()),
-        other => Ok(list(&other?["items"]).cloned().collect()),
-    }
+/// Returns the objects of a kind that have these labels, and are not being deleted.
+fn labelled(kubectl: &Kubectl, kind: &str, labels: &str) -> Result<Vec<Value>, HarnessError> {
+    let found = kubectl.json(
+        &format!("list the {kind} of runs"),
+        &["get", kind, &format!("--selector={labels}")],
+        "",
+    )?;
+    Ok(list(&found["items"])
+        .filter(|object| object["metadata"]["deletionTimestamp"].is_null())
+        .cloned()
+        .collect())
+}
+
+/// Lists each kind of workload. A run scales only those that its user may list.
+fn permitted(of_kind: impl Fn(&str) -> Result<Vec<Value>, HarnessError>) -> Result<Vec<Value>, HarnessError> {
+    let or_none = |kind| {
+        of_kind(kind)
+            .or_else(|error| if error.why.contains("(Forbidden)") { Ok(Vec::new()) } else { Err(error) })
+    };
+    Ok([or_none("statefulsets.apps")?, or_none("deployments.apps")?].concat())
 }
 
 fn records() -> Option<PathBuf> {
@@ -170,22 +200,27 @@ pub fn clean_context(
     kubectl: &Kubectl,
     namespace: Option<&str>,
 ) -> Result<Vec<Result<String, HarnessError>>, HarnessError> {
-    let labelled = |kubectl: &Kubectl, kind: &str| {
-        let found = kubectl.json(
-            &format!("list the {kind} of runs"),
-            &["get", kind, &format!("--selector={LABEL}")],
-            "",
-        )?;
-        let stays = |object: &&Value| object["metadata"]["deletionTimestamp"].is_null();
-        Ok::<_, HarnessError>(Vec::from_iter(list(&found["items"]).filter(stays).cloned()))
+    let objects = match namespace.map(|namespace| kubectl.in_namespace(namespace)) {
+        Some(there) => [
+            labelled(&there, "pods", LABEL)?,
+            permitted(|kind| labelled(&there, kind, &format!("{LABEL},{REPLICAS}")))?,
+        ]
+        .concat(),
+        None => labelled(kubectl, "namespaces", LABEL)?,
     };
-    let run = |object: &Value| text(&object["metadata"]["labels"][LABEL]).to_owned();
 
-    let runs: BTreeSet<String> = match namespace.map(|namespace| kubectl.in_namespace(namespace)) {
-        Some(there) => labelled(&there, "pods")?.iter().chain(&scaled(&there, LABEL)?).map(run).collect(),
-        None => labelled(kubectl, "namespaces")?.iter().filter(|it| name(it) == run(it)).map(run).collect(),
+    let mut runs = BTreeMap::new();
+    for object in &objects {
+        let (metadata, is_namespace) = (&object["metadata"], namespace.is_none());
+        let run = text(&metadata["labels"][LABEL]);
+        if !is_namespace || name(object) == run {
+            runs.insert(run, is_namespace && is_recent(&metadata["creationTimestamp"], START_TIME));
+        }
+    }
+
+    let clean = |(run, may_be_starting): (&str, bool)| {
+        let footprint = Footprint::new(kubectl.in_namespace(namespace.unwrap_or(run)), run.to_owned());
+        footprint.is_over(may_be_starting).then(|| footprint.clean())
     };
-    let footprints =
-        runs.into_iter().map(|run| Footprint::new(kubectl.in_namespace(namespace.unwrap_or(&run)), run));
-    Ok(footprints.filter(Footprint::is_over).map(|footprint| footprint.clean()).collect())
+    Ok(runs.into_iter().filter_map(clean).collect())
 }

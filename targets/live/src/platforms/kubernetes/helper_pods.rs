@@ -18,6 +18,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The user and the group of pods without rights: `nobody`.
 pub const USER: u32 = 65534;
+/// How a ResourceQuota refuses a pod without limits.
+pub const LIMITS_REQUIRED: &str = "must specify limits";
 
 /// How a run makes its pods.
 #[derive(Debug, Clone)]
@@ -89,7 +91,7 @@ impl HelperPods {
         let (kubectl, manifest) = (&self.footprint.kubectl, self.manifest(machine));
         let name = objects::name(&manifest);
         let doing = format!("start the pod {name}");
-        self.create(&doing, &manifest.to_string()).map_err(|error| match machine {
+        self.create(&doing, manifest.clone()).map_err(|error| match machine {
             Some(_) => {
                 error.advise("With --unprivileged, a run needs no helper, and has only the fault `pod`.")
             }
@@ -125,19 +127,25 @@ impl HelperPods {
         Ok((helper, address))
     }
 
-    fn create(&self, doing: &str, manifest: &str) -> Result<(), HarnessError> {
-        let create =
-            || self.footprint.kubectl.text(doing, &["create", "--validate=false", "--filename=-"], manifest);
-        for _ in 0..20 {
-            match create() {
+    fn create(&self, doing: &str, mut manifest: Value) -> Result<(), HarnessError> {
+        let (arguments, mut attempts) = (["create", "--validate=false", "--filename=-"], 0..20);
+        loop {
+            let Err(error) = self.footprint.kubectl.text(doing, &arguments, &manifest.to_string()) else {
+                return Ok(());
+            };
+            let limits = &mut manifest["spec"]["containers"][0]["resources"]["limits"];
+
+            if error.why.contains(LIMITS_REQUIRED) && limits.is_null() {
+                // Only then, because a throttled pod would delay clients and faults.
+                *limits = json!({"cpu": "1", "memory": "512Mi"});
+            } else if error.why.contains("serviceaccount \"default\" not found") && attempts.next().is_some()
+            {
                 // A new namespace gets it after a moment.
-                Err(error) if error.why.contains("serviceaccount \"default\" not found") => {
-                    sleep(Duration::from_millis(500))
-                }
-                other => return other.map(drop),
+                sleep(Duration::from_millis(500));
+            } else {
+                return Err(error);
             }
         }
-        create().map(drop)
     }
 }
 
@@ -145,8 +153,8 @@ impl HelperPods {
 fn keep_alive(helper: &Arc<Helper>) {
     let helper = Arc::downgrade(helper);
     thread::spawn(move || {
-        while helper.upgrade().is_some_and(|helper| helper.execute(&SiteRequest::Version).is_ok()) {
-            sleep(LEASE / 10);
+        while helper.upgrade().is_some_and(|helper| helper.ping().is_ok()) {
+            sleep(LEASE / 20);
         }
     });
 }

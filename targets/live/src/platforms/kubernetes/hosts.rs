@@ -15,6 +15,7 @@ use crate::network::Network;
 use crate::platform::{ChildProcess, Disruption, Endpoint, Hosts, Orchestrator, PORTS, Placement};
 use crate::platforms::containers::helper_link::{Helper, Mirror, report_loss};
 use crate::platforms::containers::site::SiteRequest;
+use cluster::internal::Orchestration;
 use cluster::{Addresses, ClockTimes, HarnessError, NodeConfig};
 use history::NodeId;
 use history::internal::{Evidence, FaultResult};
@@ -32,6 +33,8 @@ use tokio::sync::mpsc::UnboundedSender;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long after their pods the Services may take to accept connections.
 const SERVICE_TIME: Duration = Duration::from_secs(5);
+/// If the way to the relay takes this long, requests may time out although the system is well.
+const STALL: Duration = Duration::from_secs(3);
 
 /// What a node is on Kubernetes.
 #[derive(Debug, Clone)]
@@ -321,6 +324,12 @@ impl Hosts for PodHosts {
         Err(HarnessError::new("go on with the pods", self.loss().unwrap_or_default()))
     }
 
+    fn relay_failure(&self) -> Option<String> {
+        let stalled =
+            |wait: Duration| format!("the connection to the cluster has stalled for {} s", wait.as_secs());
+        self.relay.ping().map_or_else(Some, |wait| (wait >= STALL).then(|| stalled(wait)))
+    }
+
     fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
         // The kubelet reports an exit about two seconds late.
         Some((Signal::SIGTERM, self.pod(node)?.grace + Duration::from_secs(3)))
@@ -386,8 +395,8 @@ impl Orchestrator for PodHosts {
         self.setting.helpers.patience
     }
 
-    fn environment(&self) -> Vec<(String, String)> {
-        self.environment.clone()
+    fn for_commands(&self) -> Orchestration {
+        Orchestration { environment: self.environment.clone(), last_answer: self.relay.last_answer() }
     }
 
     fn disrupt(&self, kind: Disruption, nodes: &[NodeId]) -> FaultResult {

@@ -7,15 +7,18 @@ use super::watch::Watch;
 use crate::node::LOG;
 use history::NodeId;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
 
 /// The name of the file with the events of a node's pods, beside its log, and of that with the other events, above it.
 const EVENTS: &str = "events.log";
+/// A container that still seems to run this long after the end of its log has lost only the connection, as by a proxy's timeout.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// The commands that append the output of containers to the logs of their nodes. They end with the thread that has started them.
 pub struct Logs {
@@ -24,8 +27,13 @@ pub struct Logs {
     directory: PathBuf,
     /// The containers that ran before the run. Their earlier output is none of its business.
     earlier: BTreeSet<String>,
-    followed: BTreeSet<String>,
-    commands: Vec<Child>,
+    /// By the ids of their containers.
+    followed: BTreeMap<String, Follower>,
+}
+
+enum Follower {
+    Running(Child),
+    EndedAt(Instant),
 }
 
 impl Logs {
@@ -34,29 +42,39 @@ impl Logs {
         let containers =
             roster.pods().filter(|_| !footprint.owns_namespace()).flat_map(|pod| &pod.containers);
         let earlier = containers.map(|container| container.id.clone()).collect();
-        Logs {
-            kubectl: footprint.kubectl.clone(),
-            directory,
-            earlier,
-            followed: BTreeSet::new(),
-            commands: Vec::new(),
-        }
+        Logs { kubectl: footprint.kubectl.clone(), directory, earlier, followed: BTreeMap::new() }
     }
 
-    /// Follows those containers of a node's pod that are new.
+    /// Follows those containers of a node's pod that are new, and those whose command has ended before them.
     pub fn follow(&mut self, node: NodeId, pod: &Pod) {
-        self.commands.retain_mut(|command| matches!(command.try_wait(), Ok(None)));
-
-        for container in pod.containers.iter().filter(|container| !container.id.is_empty()) {
-            if self.followed.insert(container.id.clone()) {
-                let mut options = vec![format!("--container={}", container.name)];
-                options.extend(self.earlier.contains(&container.id).then(|| "--tail=0".to_owned()));
-                options.extend((pod.containers.len() > 1).then(|| "--prefix".to_owned()));
-                match self.start(node, &pod.name, &options) {
-                    Ok(command) => self.commands.push(command),
-                    Err(why) => tracing::warn!("cannot keep the log of the pod {}: {why}", pod.name),
-                }
+        for follower in self.followed.values_mut() {
+            if let Follower::Running(command) = follower
+                && !matches!(command.try_wait(), Ok(None))
+            {
+                *follower = Follower::EndedAt(Instant::now());
             }
+        }
+
+        for (place, container) in pod.containers.iter().enumerate().filter(|(_, it)| !it.id.is_empty()) {
+            let start = match self.followed.get(&container.id) {
+                None if self.earlier.contains(&container.id) => "--tail=0".to_owned(),
+                None => "--tail=-1".to_owned(),
+                Some(Follower::EndedAt(end)) if container.is_running && end.elapsed() > REPORT_DELAY => {
+                    format!("--since={}s", end.elapsed().as_secs() + 1)
+                }
+                Some(_) => continue,
+            };
+
+            // The lines of the first container stay as they are, for patterns that begin with `^`.
+            let options =
+                [start, format!("--container={}", container.name), format!("--prefix={}", place > 0)];
+            let started = self.start(node, &pod.name, &options);
+            let started = started
+                .inspect_err(|why| tracing::warn!("cannot keep the log of the pod {}: {why}", pod.name));
+            self.followed.insert(
+                container.id.clone(),
+                started.map_or(Follower::EndedAt(Instant::now()), Follower::Running),
+            );
         }
     }
 
@@ -72,8 +90,10 @@ impl Logs {
 
 impl Drop for Logs {
     fn drop(&mut self) {
-        for command in &mut self.commands {
-            let _ended = command.kill().and_then(|()| command.wait());
+        for follower in self.followed.values_mut() {
+            if let Follower::Running(command) = follower {
+                let _ended = command.kill().and_then(|()| command.wait());
+            }
         }
     }
 }

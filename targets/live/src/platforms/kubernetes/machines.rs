@@ -39,6 +39,8 @@ struct State {
     of_nodes: BTreeMap<NodeId, Arc<Helper>>,
     addresses: BTreeMap<NodeId, BTreeSet<IpAddr>>,
     conditions: BTreeMap<Link, LinkCondition>,
+    /// Why a helper did not start.
+    failure: Option<String>,
 }
 
 impl State {
@@ -62,7 +64,10 @@ impl Machines {
         if let Some(helper) = locked(&self.state).helpers.get(machine) {
             return Ok(Some(Arc::clone(helper)));
         }
-        let (helper, _) = pods.start(Some(machine), watch)?;
+        // Otherwise a node would stay out of the run.
+        let started = pods.start(Some(machine), watch);
+        let (helper, _) =
+            started.inspect_err(|error| locked(&self.state).failure = Some(error.to_string()))?;
 
         let mut state = locked(&self.state);
         let addresses =
@@ -143,7 +148,8 @@ impl Machines {
 
     /// Returns why a helper takes no more requests; `None` while all do.
     pub fn loss(&self) -> Option<String> {
-        locked(&self.state).helpers.values().find_map(|helper| helper.loss())
+        let state = locked(&self.state);
+        state.failure.clone().or_else(|| state.helpers.values().find_map(|helper| helper.loss()))
     }
 
     /// Ends all helpers and their faults.

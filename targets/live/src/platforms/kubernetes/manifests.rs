@@ -35,6 +35,9 @@ const CLAIMS: [&str; 8] = [
     "clusterIPs",
 ];
 
+/// The kinds of volumes that name a disk or a share outside of the cluster.
+const SHARED_STORAGE: &str = "nfs iscsi fc cephfs rbd glusterfs cinder awsElasticBlockStore gcePersistentDisk azureDisk azureFile portworxVolume vsphereVolume";
+
 /// The objects of some manifests, in their order.
 #[derive(Debug, Clone)]
 pub struct Manifests(Vec<Value>);
@@ -81,10 +84,18 @@ impl Manifests {
         };
         self.0
             .iter()
-            .filter(|object| is_workload(object))
+            .filter(|object| is_workload(object) && !is_left_out(object))
             .map(workload)
             .filter(|it| it.replicas > 0)
             .collect()
+    }
+
+    /// Returns the names of the Jobs that run at once.
+    pub(super) fn jobs(&self) -> impl Iterator<Item = &str> {
+        let runs = |it: &&Value| {
+            it["apiVersion"] == "batch/v1" && it["kind"] == "Job" && it["spec"]["suspend"] != true
+        };
+        self.0.iter().filter(runs).filter(|job| !is_left_out(job)).map(name).filter(|name| !name.is_empty())
     }
 
     /// Returns whether they may lead to a workload with this name, perhaps by an operator.
@@ -125,7 +136,7 @@ impl Manifests {
         let bound = Vec::from_iter(kept.iter().copied().filter(|object| names_volume(object)));
         if !bound.is_empty() {
             return Err(format!(
-                "{} would take an existing volume (volumeName), whose data the run might delete",
+                "{} would take an existing volume, whose data the run might change or delete",
                 titles(&bound)
             ));
         }
@@ -148,11 +159,12 @@ impl Manifests {
         let mut objects = Vec::from_iter(kept.iter().copied().cloned());
         for object in &mut objects {
             let title = titles(&[object]);
+            let old = object["metadata"]["namespace"].as_str().unwrap_or("default").to_owned();
             move_to(object, namespace, &accounts);
             notes.extend(
                 keep_inside(object).map(|kind| format!("{title} gets the type ClusterIP in place of {kind}")),
             );
-            redirect(object, &services, namespace, &mut notes);
+            redirect(object, &services, (&old, namespace), &mut notes);
 
             let written = object["spec"]["replicas"].as_u64().unwrap_or(1);
             if let Some(count) =
@@ -161,9 +173,7 @@ impl Manifests {
                 notes.insert(format!("{title} gets the {count} replicas of its role in place of {written}"));
                 object["spec"]["replicas"] = count.into();
             }
-            if list(&object["spec"]["template"]["spec"]["volumes"])
-                .any(|volume| volume["hostPath"].is_object())
-            {
+            if volumes(object).any(|volume| volume["hostPath"].is_object()) {
                 notes.insert(format!(
                     "{title} mounts a directory of its machine (hostPath), whose files outlast the run"
                 ));
@@ -232,9 +242,22 @@ fn is_left_out(object: &Value) -> bool {
     LEFT_OUT.contains(&text(&object["kind"])) || hook.is_some_and(|hook| !hook.contains("install"))
 }
 
+/// Returns the volumes of a Pod, or of the pods of a workload, a Job or a CronJob.
+fn volumes(object: &Value) -> impl Iterator<Item = &Value> {
+    let places =
+        ["/spec/volumes", "/spec/template/spec/volumes", "/spec/jobTemplate/spec/template/spec/volumes"];
+    places.into_iter().filter_map(|place| object.pointer(place)).flat_map(list)
+}
+
+/// Returns whether an object would write to storage that exists before the run.
 fn names_volume(object: &Value) -> bool {
-    let mut claims = list(&object["spec"]["volumeClaimTemplates"]).chain([object]);
-    claims.any(|claim| !text(&claim["spec"]["volumeName"]).is_empty())
+    let own = Some(object).filter(|object| object["kind"] == "PersistentVolumeClaim");
+    let mut claims = list(&object["spec"]["volumeClaimTemplates"]).chain(own).map(|claim| &claim["spec"]);
+    let is_shared = |volume: &Value| {
+        SHARED_STORAGE.split(' ').any(|kind| volume[kind].is_object() && volume[kind]["readOnly"] != true)
+    };
+    claims.any(|claim| !text(&claim["volumeName"]).is_empty() || claim["selector"].is_object())
+        || volumes(object).any(is_shared)
 }
 
 fn titles(objects: &[&Value]) -> String {
@@ -270,12 +293,28 @@ fn keep_inside(object: &mut Value) -> Option<String> {
     Some(text(&std::mem::replace(kind, "ClusterIP".into())).to_owned())
 }
 
-/// Makes names such as `db.prod.svc` those of the run's own Services. Otherwise its pods would join or change the deployed system.
-fn redirect(value: &mut Value, services: &[&str], namespace: &str, notes: &mut BTreeSet<String>) {
+/// Makes names such as `db.prod.svc` those of the run's own Services, and gives variables with the old namespace the new one. Otherwise
+/// its pods would join or change the deployed system.
+fn redirect(
+    value: &mut Value,
+    services: &[&str],
+    (old, namespace): (&str, &str),
+    notes: &mut BTreeSet<String>,
+) {
+    if text(&value["name"]).to_ascii_uppercase().contains("NAMESPACE") && value["value"] == old {
+        notes.insert(format!(
+            "the variable {} gets the namespace of the run in place of {old}",
+            text(&value["name"])
+        ));
+        value["value"] = namespace.into();
+    }
+
     match value {
-        Value::Array(parts) => parts.iter_mut().for_each(|part| redirect(part, services, namespace, notes)),
+        Value::Array(parts) => {
+            parts.iter_mut().for_each(|part| redirect(part, services, (old, namespace), notes))
+        }
         Value::Object(parts) => {
-            parts.values_mut().for_each(|part| redirect(part, services, namespace, notes))
+            parts.values_mut().for_each(|part| redirect(part, services, (old, namespace), notes))
         }
         Value::String(whole) if whole.contains(".svc") => {
             let is_of_label = |c: char| c.is_ascii_alphanumeric() || c == '-';
@@ -290,6 +329,8 @@ fn redirect(value: &mut Value, services: &[&str], namespace: &str, notes: &mut B
                         labels[at]
                     ));
                     labels[at] = namespace;
+                } else if is_name && labels[at] == old && service != "kubernetes" {
+                    notes.insert(format!("{service}.{old}.svc is no Service of the manifests, so the run may use the deployed one"));
                 }
             }
             *whole = labels.join(".");
@@ -321,7 +362,11 @@ mod tests {
             object("Ingress", "shop", &json!({})),
             object("Service", "db", &json!({"clusterIP": "None"})),
             object("Service", "web", &exposed),
-            object("Deployment", "web", &json!({"args": [peers]})),
+            object(
+                "Deployment",
+                "web",
+                &json!({"args": [peers], "env": [{"name": "POD_NAMESPACE", "value": "prod"}]}),
+            ),
         ])
         .unwrap();
 
@@ -329,10 +374,10 @@ mod tests {
         let peers = "a=http://db-0.db.own.svc.cluster.local:1,db.own.svc my-db.prod.svc db.$(NS).svc db.prod.svcs kubernetes.default.svc";
         assert_eq!(
             json!(specs),
-            json!([{"clusterIP": "None"}, {"type": "ClusterIP", "ports": [{"port": 1}]}, {"args": [peers], "replicas": 3}])
+            json!([{"clusterIP": "None"}, {"type": "ClusterIP", "ports": [{"port": 1}]}, {"args": [peers], "env": [{"name": "POD_NAMESPACE", "value": "own"}], "replicas": 3}])
         );
         assert!(list(&all["items"]).all(|object| object["metadata"]["namespace"] == "own"));
-        assert_eq!(notes.len(), 4, "{notes:?}");
+        assert_eq!(notes.len(), 6, "{notes:?}");
     }
 
     #[test]
@@ -340,8 +385,17 @@ mod tests {
         let why = confined(vec![object("ClusterRole", "reader", &json!({}))]).unwrap_err();
         assert_eq!(why, "ClusterRole reader would be installed for the whole cluster");
 
-        let claim = object("PersistentVolumeClaim", "data", &json!({"volumeName": "of-prod"}));
-        assert!(confined(vec![claim]).unwrap_err().contains("data would take an existing volume"));
+        for (kind, spec) in [
+            ("PersistentVolumeClaim", json!({"volumeName": "of-prod"})),
+            ("PersistentVolumeClaim", json!({"selector": {"matchLabels": {"app": "db"}}})),
+            ("Pod", json!({"volumes": [{"nfs": {"server": "files", "path": "/db"}}]})),
+        ] {
+            assert!(
+                confined(vec![object(kind, "data", &spec)])
+                    .unwrap_err()
+                    .contains("data would take an existing volume")
+            );
+        }
 
         let mut other = object("Service", "a", &json!({}));
         other["metadata"]["namespace"] = "kube-system".into();
@@ -358,7 +412,7 @@ mod tests {
         for _ in 0..2000 {
             let whole: String = (0..rng.below(8)).map(|_| *rng.pick(&parts).unwrap()).collect();
             let (mut value, mut notes) = (json!(whole), BTreeSet::new());
-            redirect(&mut value, &["db"], "own", &mut notes);
+            redirect(&mut value, &["db"], ("prod", "own"), &mut notes);
             assert!(
                 if notes.is_empty() { value == whole } else { text(&value).contains("db.own.svc") },
                 "{whole}"

@@ -6,6 +6,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
+/// The kubelet forgets the earlier exits of a container that has run for this long.
+pub(super) const FORGOTTEN_AFTER: Duration = Duration::from_secs(610);
+
 /// Returns the elements of a list; none for another value.
 pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
@@ -30,6 +33,12 @@ pub fn explanation(value: &Value) -> String {
 /// Returns whether an event of the Cluster Autoscaler or of Karpenter announces a new machine.
 pub fn is_scaling(event: &Value) -> bool {
     ["TriggeredScaleUp", "Nominated"].contains(&text(&event["reason"]))
+}
+
+/// Returns whether a time of an object is less than `span` ago.
+pub(super) fn is_recent(time: &Value, span: Duration) -> bool {
+    let age = |time: jiff::Timestamp| jiff::Timestamp::now().as_second() - time.as_second();
+    text(time).parse().is_ok_and(|time| age(time) < span.as_secs().cast_signed())
 }
 
 /// Returns the number of a port or of a port of a container, unless it is not for TCP.
@@ -68,7 +77,10 @@ pub(super) struct Pod {
     pub is_deleted: bool,
     /// Whether none of its containers will run again.
     pub has_ended: bool,
+    pub has_succeeded: bool,
     pub uses_host_network: bool,
+    /// Whether it has a volume that outlasts it.
+    pub keeps_data: bool,
     /// Why it does not start.
     pub obstacle: Option<(Obstacle, String)>,
 }
@@ -80,6 +92,8 @@ pub(super) struct Container {
     /// The id of its latest run; empty before the first.
     pub id: String,
     pub is_running: bool,
+    /// The number of its restarts, unless the kubelet has forgotten them.
+    pub restarts: u64,
     /// The ids and the exit codes of its latest runs that have ended.
     pub exits: Vec<(String, i32)>,
 }
@@ -150,6 +164,9 @@ impl Pod {
             is_ready: condition("Ready").is_some_and(|condition| condition["status"] == "True"),
             is_deleted: !metadata["deletionTimestamp"].is_null(),
             has_ended: ["Succeeded", "Failed"].contains(&text(&status["phase"])),
+            has_succeeded: status["phase"] == "Succeeded",
+            keeps_data: list(&spec["volumes"])
+                .any(|it| it["persistentVolumeClaim"].is_object() || it["hostPath"].is_object()),
             uses_host_network: spec["hostNetwork"] == true,
             obstacle: unscheduled.or_else(|| states().filter_map(obstacle).min()),
         }
@@ -180,6 +197,10 @@ impl Container {
             name: name.to_owned(),
             id: id(status),
             is_running: status["state"]["running"].is_object(),
+            restarts: status["restartCount"]
+                .as_u64()
+                .filter(|_| is_recent(&status["state"]["running"]["startedAt"], FORGOTTEN_AFTER))
+                .unwrap_or(0),
             exits: ["lastState", "state"].into_iter().filter_map(exit).collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! Finds out, without changing anything, what a run may do in a cluster.
 
-use super::helper_pods::HelperPods;
+use super::helper_pods::{HelperPods, LIMITS_REQUIRED};
 use super::kubectl::may_not;
 use cluster::HarnessError;
 
@@ -92,7 +92,8 @@ fn refusal_of_helper(pods: &HelperPods) -> Option<String> {
         .footprint
         .kubectl
         .text("try a helper", &arguments, &pods.manifest(Some("any")).to_string())
-        .err()?;
+        .err();
+    let error = error.filter(|error| !error.why.contains(LIMITS_REQUIRED))?;
 
     let standard = error.why.split_once("violates PodSecurity ").and_then(|(_, rest)| rest.split('"').nth(1));
     Some(match standard {

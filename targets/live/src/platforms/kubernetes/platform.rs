@@ -200,9 +200,18 @@ impl PodPlatform {
             seats.extend(members.into_iter().zip(pods.into_iter().cloned()));
         }
 
-        // The others of the manifests are part of the system too, and a job may still migrate its database.
+        let Pods::Manifests(manifests) = &self.options.pods else { return Ok(seats) };
+        // Their other pods are part of the system too, and a Job may still migrate its database.
+        if let Some(job) = manifests.jobs().find(|job| !roster.completed.contains(*job)) {
+            return Err(format!("the Job {job} has not succeeded"));
+        }
+        if let Some(workload) =
+            manifests.workloads().iter().find(|it| roster.of_workload(&it.name).is_empty())
+        {
+            return Err(format!("{} has no pod", workload.name));
+        }
         let is_starting = |pod: &&Pod| pod.stays() && (!pod.is_ready || pod.owner.kind == "Job");
-        match roster.pods().filter(|_| self.helpers.footprint.owns_namespace()).find(is_starting) {
+        match roster.pods().find(is_starting) {
             Some(pod) => Err(format!("the pod {} is neither ready nor complete", pod.name)),
             None => Ok(seats),
         }

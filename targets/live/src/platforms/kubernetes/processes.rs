@@ -2,7 +2,7 @@
 
 use super::lock::locked;
 use super::machines::Machines;
-use super::objects::Pod;
+use super::objects::{FORGOTTEN_AFTER, Pod};
 use super::roster::{End, Roster};
 use super::watch::Watch;
 use crate::control::transport::Transport;
@@ -22,9 +22,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The kubelet restarts a container at once, then after 10 s, 20 s and so on up to five minutes. So it is stopped only this often in a
-/// row. The kubelet forgets that after the container has run for ten minutes.
-const MOST_STOPS: u32 = 3;
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(610);
+/// row.
+const MOST_STOPS: u64 = 3;
 
 /// The processes of all nodes.
 pub struct Processes {
@@ -41,7 +40,7 @@ struct Taken {
     pod: String,
     container: String,
     /// How many containers of the pod have exited in a row before it.
-    exits: u32,
+    exits: u64,
     since: Instant,
 }
 
@@ -73,13 +72,12 @@ impl Processes {
     pub fn take_over(self: &Arc<Self>, node: NodeId, pod: &Pod) -> Result<PodProcess, String> {
         let container = pod.running().unwrap_or_default().to_owned();
         let mut latest = locked(&self.latest);
-        let before = latest.get(&node).filter(|it| it.pod == pod.uid && it.since.elapsed() < FORGOTTEN_AFTER);
-        let taken = Taken {
-            pod: pod.uid.clone(),
-            container,
-            exits: before.map_or(0, |it| it.exits + 1),
-            since: Instant::now(),
+        let exits = match latest.get(&node).filter(|it| it.pod == pod.uid) {
+            Some(before) if before.since.elapsed() < FORGOTTEN_AFTER => before.exits + 1,
+            Some(_) => 1,
+            None => pod.containers.first().map_or(0, |main| main.restarts),
         };
+        let taken = Taken { pod: pod.uid.clone(), container, exits, since: Instant::now() };
         latest.insert(node, taken.clone());
         drop(latest);
 

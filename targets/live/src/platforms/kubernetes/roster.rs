@@ -2,7 +2,7 @@
 
 use super::objects::{Owner, Pod};
 use history::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The pods of a namespace, and the nodes that some of them are.
 #[derive(Debug, Default)]
@@ -12,6 +12,8 @@ pub struct Roster {
     seats: BTreeMap<NodeId, Seat>,
     /// The node that each pod is or was, by its id.
     pub nodes: BTreeMap<String, NodeId>,
+    /// The Jobs of which a pod has succeeded.
+    pub completed: BTreeSet<String>,
     /// The exit code of each container of a node that has ended, by its id, and whether its pod was deleted by then.
     exits: BTreeMap<String, (i32, bool)>,
 }
@@ -41,6 +43,7 @@ impl Roster {
             }
         }
 
+        self.completed.extend((pod.owner.kind == "Job" && pod.has_succeeded).then(|| pod.owner.name.clone()));
         self.pods.insert(pod.uid.clone(), pod);
         self.fill_seats();
     }

@@ -55,6 +55,8 @@ pub struct Helper {
     sender: Sender,
     shared: Arc<Shared>,
     numbers: AtomicU32,
+    /// The longest time that [`Helper::ping`] has taken.
+    longest_wait: Mutex<Duration>,
 }
 
 /// What the thread that reads the helper's output shares with its callers.
@@ -93,7 +95,13 @@ impl Helper {
             reader.close(&errors.join().ok().and_then(Result::ok).unwrap_or_default());
         });
 
-        Ok(Helper { client: Mutex::new(client), sender, shared, numbers: AtomicU32::new(0) })
+        Ok(Helper {
+            client: Mutex::new(client),
+            sender,
+            shared,
+            numbers: AtomicU32::new(0),
+            longest_wait: Mutex::default(),
+        })
     }
 
     /// Lets the helper execute a request.
@@ -125,6 +133,24 @@ impl Helper {
     /// The same.
     pub fn ask<T: DeserializeOwned>(&self, request: &SiteRequest) -> Result<T, String> {
         serde_json::from_value(self.execute(request)?).map_err(|why| format!("{why}; please report this bug"))
+    }
+
+    /// Sends a request that takes the helper no time. Returns the longest time that any of these has taken.
+    ///
+    /// # Errors
+    /// If the helper is lost.
+    pub fn ping(&self) -> Result<Duration, String> {
+        let begin = Instant::now();
+        self.execute(&SiteRequest::Version)?;
+
+        let mut longest = self.longest_wait.lock().unwrap_or_else(PoisonError::into_inner);
+        *longest = begin.elapsed().max(*longest);
+        Ok(*longest)
+    }
+
+    /// Returns where it is noted when a server has last sent data to a client.
+    pub fn last_answer(&self) -> Arc<Mutex<Option<Instant>>> {
+        Arc::clone(&self.shared.streams.last_data)
     }
 
     /// Returns why the helper takes no more requests; `None` while it does.

@@ -9,6 +9,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
+use std::time::Instant;
 
 /// The open connections of one side.
 pub struct Streams {
@@ -17,11 +18,18 @@ pub struct Streams {
     /// have no limit, because one stalled connection must not hold up the others.
     open: Mutex<BTreeMap<u32, mpsc::Sender<Vec<u8>>>>,
     numbers: AtomicU32,
+    /// When the other side has last sent data.
+    pub last_data: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Streams {
     pub fn new(sender: Sender) -> Arc<Streams> {
-        Arc::new(Streams { sender, open: Mutex::default(), numbers: AtomicU32::new(0) })
+        Arc::new(Streams {
+            sender,
+            open: Mutex::default(),
+            numbers: AtomicU32::new(0),
+            last_data: Arc::default(),
+        })
     }
 
     /// Joins a socket of this side with a new connection from the other side to this address.
@@ -34,6 +42,10 @@ impl Streams {
 
     /// Handles a frame about a connection.
     pub fn receive(self: &Arc<Self>, frame: Frame, number: u32, bytes: Vec<u8>) {
+        if frame == Frame::Data {
+            *self.last_data.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        }
+
         match frame {
             Frame::Open => self.carry(number, self.add(number), move || {
                 TcpStream::connect(

@@ -158,6 +158,10 @@ impl Hosts for ComposeHosts {
         Err(HarnessError::new("go on injecting faults", self.access.loss().unwrap_or_default()))
     }
 
+    fn relay_failure(&self) -> Option<String> {
+        self.access.loss().filter(|_| self.mirror.is_some())
+    }
+
     fn graceful_stop(&self, node: NodeId) -> Option<(Signal, Duration)> {
         Some(self.service(node).stop)
     }
