@@ -8,6 +8,7 @@ pub mod clients;
 mod corpus;
 pub mod machine;
 pub mod measure;
+pub mod peer;
 pub mod protocols;
 pub mod rows;
 pub mod scratch;
@@ -17,6 +18,7 @@ use cluster::HarnessError;
 use history::formats::{Edn, Format};
 use history::{TimedEvent, jsonl};
 use measure::CheckerMeasurement;
+use peer::PeerMeasurement;
 use rows::{Benchmark, HistorySource, Size};
 use scratch::Scratch;
 use std::fs::File;
@@ -52,15 +54,16 @@ impl Selection {
 }
 
 /// Prepares the history of a row and measures it in a process of its own. `corpus` is the directory of recorded histories, unless it is
-/// the default one. Returns `None` if the row needs it and it is missing.
+/// the default one. Returns `None` if the row needs it and it is missing. `peer` is a program that then checks the same history.
 ///
 /// # Errors
 /// If the history cannot be written, or the process fails.
 pub fn measure_in_child(
     row: &Benchmark,
     corpus: Option<&Path>,
+    peer: Option<&Path>,
     scratch: &Scratch,
-) -> Result<Option<CheckerMeasurement>, HarnessError> {
+) -> Result<Option<(CheckerMeasurement, Option<PeerMeasurement>)>, HarnessError> {
     let doing = || format!("measure {}", row.name);
     let file = match row.source {
         HistorySource::Corpus(folder) => match corpus::folder(corpus, folder) {
@@ -83,7 +86,10 @@ pub fn measure_in_child(
     if !output.status.success() {
         return Err(HarnessError::new(doing(), format!("the measuring process failed ({})", output.status)));
     }
-    serde_json::from_slice(&output.stdout).map(Some).map_err(|error| HarnessError::new(doing(), error))
+    let ours = serde_json::from_slice(&output.stdout).map_err(|error| HarnessError::new(doing(), error))?;
+
+    let theirs = peer.map(|program| peer::measure(program, row, &file, scratch)).transpose()?;
+    Ok(Some((ours, theirs.flatten())))
 }
 
 /// Writes the history of a row event by event.

@@ -1,4 +1,4 @@
-//! Defines the rows of `tribunal bench checkers`: histories, goals, and the time of other tools on similar hardware.
+//! Defines the rows of `tribunal bench checkers`: their histories and goals.
 
 use checkers::objects::{counter::Counter, lock::Lock, queue::Queue, set::Set};
 use checkers::synthetic::registers::NEVER_ROTATE;
@@ -22,8 +22,6 @@ pub struct Benchmark {
     pub verdict: Option<Verdict>,
     /// The performance goal.
     pub goal: Goal,
-    /// The performance of another tool on the same history; `None` if there is none to compare with.
-    pub peer: Option<OtherTool>,
     /// The duration class, which decides when the row is measured.
     pub size: Size,
 }
@@ -67,15 +65,6 @@ pub struct Goal {
     pub rate: Option<f64>,
 }
 
-/// The performance of another tool on the same history, measured on a machine with 2 cores.
-#[derive(Clone, Copy)]
-pub struct OtherTool {
-    /// The name of the tool, its time and its memory, as shown in the table.
-    pub label: &'static str,
-    /// The time that the tool took, in seconds, or a lower bound if it did not finish.
-    pub seconds: f64,
-}
-
 /// How long a benchmark takes, which decides whether it is run by default.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Size {
@@ -107,7 +96,6 @@ impl Benchmark {
             checker,
             verdict: Some(verdict),
             goal: Goal::default(),
-            peer: None,
             size: Size::Quick,
         }
     }
@@ -118,10 +106,6 @@ impl Benchmark {
 
     fn mib(self, mib: u64) -> Benchmark {
         Benchmark { goal: Goal { mib: Some(mib), ..self.goal }, ..self }
-    }
-
-    fn peer(self, label: &'static str, seconds: f64) -> Benchmark {
-        Benchmark { peer: Some(OtherTool { label, seconds }), ..self }
     }
 
     fn size(self, size: Size) -> Benchmark {
@@ -176,8 +160,7 @@ fn recorded() -> Vec<Benchmark> {
         Benchmark::new("corpus: kv, by Porcupine", HistorySource::Corpus("porcupine/kv"), text, VALID)
             .within(0.09),
         Benchmark::new("corpus: etcd, by jepsen", HistorySource::Corpus("porcupine/jepsen"), register, VALID)
-            .within(0.09)
-            .peer("Porcupine 0.87 s for 109", 0.87),
+            .within(0.09),
     ]
 }
 
@@ -211,10 +194,7 @@ fn registers_with_goals() -> Vec<Benchmark> {
     let wide = registers::Shape { ops: 100_000, clients: 30, unknown: 10, ..FEW };
     let ten = registers::Shape { ops: 8_700, clients: 10, ..FEW };
     vec![
-        register("registers: 918k, 4590 keys, 5 values", keyed, None)
-            .within(0.1)
-            .mib(150)
-            .peer("Porcupine 1.6 s, 1.16 GB", 1.6),
+        register("registers: 918k, 4590 keys, 5 values", keyed, None).within(0.1).mib(150),
         register(
             "registers: 918k, 100 keys, unique",
             registers::Shape { keys: 100, values: None, ..keyed },
@@ -222,33 +202,18 @@ fn registers_with_goals() -> Vec<Benchmark> {
         )
         .within(0.1)
         .mib(150),
-        register("register: 88k, 5 clients, 5 values", FEW, None)
-            .within(0.05)
-            .mib(50)
-            .peer("Porcupine 1.5 s, 1.9 GB", 1.5),
-        register("register: 88k, 5 clients, 5 values, stale read", FEW, STALE)
-            .within(0.05)
-            .mib(50)
-            .peer("Porcupine 12.6 s, 8.3 GB", 12.6),
-        register("register: 88k, 10 clients, unique", tens, None)
-            .within(0.05)
-            .mib(50)
-            .peer("Porcupine > 30 s, 8 GB", 30.0),
+        register("register: 88k, 5 clients, 5 values", FEW, None).within(0.05).mib(50),
+        register("register: 88k, 5 clients, 5 values, stale read", FEW, STALE).within(0.05).mib(50),
+        register("register: 88k, 10 clients, unique", tens, None).within(0.05).mib(50),
         register(
             "register: 88k, 25 clients, unique, stale read",
             registers::Shape { clients: 25, ..UNIQUE },
             STALE,
         )
         .within(0.05)
-        .mib(50)
-        .peer("Porcupine > 30 s, 18 GB", 30.0),
-        register("register: 862, 5 values, 5 % unknown, stale read", unknown, STALE)
-            .within(0.01)
-            .peer("Porcupine > 30 s", 30.0),
-        register("register: 8.7k, 10 clients, 5 values, stale read", ten, STALE)
-            .within(0.3)
-            .mib(200)
-            .peer("Porcupine 6.2 s, 1.6 GB", 6.2),
+        .mib(50),
+        register("register: 862, 5 values, 5 % unknown, stale read", unknown, STALE).within(0.01),
+        register("register: 8.7k, 10 clients, 5 values, stale read", ten, STALE).within(0.3).mib(200),
         Benchmark {
             verdict: None,
             ..register("register: 100k, 30 clients, 5 values, 1 % unknown", wide, None)
@@ -334,19 +299,13 @@ fn list_transactions() -> Vec<Benchmark> {
     let stale = Database::Stale(3);
     vec![
         lists("lists: 10k", 10_000, Database::Strict),
-        lists("lists: 100k", 100_000, Database::Strict).within(0.06).peer("Elle 2.3 s, 1.4 GB", 2.3),
-        lists("lists: 1M", 1_000_000, Database::Strict)
-            .within(0.7)
-            .mib(400)
-            .peer("Elle 25 s, 8.2 GB", 25.0)
-            .size(Size::Usual),
+        lists("lists: 100k", 100_000, Database::Strict).within(0.06),
+        lists("lists: 1M", 1_000_000, Database::Strict).within(0.7).mib(400).size(Size::Usual),
         lists("lists: 10M", 10_000_000, Database::Strict).size(Size::Large),
         with_lost_update(lists("lists: 100k, a lost update", 100_000, Database::Strict)),
-        lists("lists: 100k, of snapshots", 100_000, Database::Snapshot)
-            .within(0.15)
-            .peer("Elle 3.4 s, 1.9 GB", 3.4),
-        lists("lists: 10k, one giant component", 10_000, stale).within(0.5).peer("Elle 2.6 s", 2.6),
-        lists("lists: 100k, one giant component", 100_000, stale).within(0.5).peer("Elle 11 s", 11.0),
+        lists("lists: 100k, of snapshots", 100_000, Database::Snapshot).within(0.15),
+        lists("lists: 10k, one giant component", 10_000, stale).within(0.5),
+        lists("lists: 100k, one giant component", 100_000, stale).within(0.5),
     ]
 }
 
@@ -354,9 +313,9 @@ fn register_transactions() -> Vec<Benchmark> {
     let registers = |name, count, level| txns(name, count, Objects::Registers, Database::Strict, level);
     let hundred = || registers("rw-registers: 100k, serializable", 100_000, "serializable");
     vec![
-        hundred().within(0.2).peer("Elle 12 s, 1.8 GB", 12.0),
+        hundred().within(0.2),
         with_lost_update(Benchmark { name: "rw-registers: 100k, a lost update", ..hundred() }),
-        registers("rw-registers: 10k, strict", 10_000, STRICT).within(0.1).peer("Elle 56 s, 7 GB", 56.0),
+        registers("rw-registers: 10k, strict", 10_000, STRICT).within(0.1),
         registers("rw-registers: 100k, strict", 100_000, STRICT).size(Size::Usual),
         registers("rw-registers: 1M, serializable", 1_000_000, "serializable").size(Size::Usual),
     ]
@@ -366,9 +325,8 @@ fn read() -> Vec<Benchmark> {
     let keyed = registers::Shape { ops: 500_000, clients: 10, keys: 100, ..FEW };
     let registers = |name| register(name, keyed, None);
     let lists = |name| txns(name, 100_000, Objects::Lists, Database::Strict, STRICT);
-    let porcupine = |row: Benchmark| row.peer("Porcupine's driver 9.6 s for 1M", 9.6);
     vec![
-        porcupine(registers("reading: 1M events of registers, JSONL").only_read(Format::Jsonl)),
+        registers("reading: 1M events of registers, JSONL").only_read(Format::Jsonl),
         registers("reading: 1M events of registers, EDN").only_read(Format::Edn),
         lists("reading: 200k events of lists, JSONL").only_read(Format::Jsonl),
         lists("reading: 200k events of lists, EDN").only_read(Format::Edn),

@@ -2,6 +2,7 @@
 
 use super::machine::Machine;
 use super::measure::CheckerMeasurement;
+use super::peer::PeerMeasurement;
 use super::rows::Benchmark;
 use crate::report::count::counted;
 use checkers::Verdict;
@@ -14,6 +15,8 @@ pub struct Line<'l> {
     pub row: &'l Benchmark,
     /// The measurements.
     pub measured: &'l CheckerMeasurement,
+    /// Those of another checker on the same history.
+    pub peer: Option<&'l PeerMeasurement>,
 }
 
 /// Formats measurements as the lines of a table or as JSON, and counts wrong verdicts and missed goals.
@@ -44,10 +47,19 @@ impl Line<'_> {
         }
     }
 
-    /// Returns the time of the other tool divided by ours.
+    /// Returns the time of the other checker divided by ours. If it gave up, that is a lower bound.
     fn ratio(&self) -> Option<f64> {
-        let (peer, measured) = (self.row.peer?, self.measured);
-        Some(peer.seconds / measured.checking.unwrap_or(measured.reading))
+        Some(self.peer?.seconds / self.measured.checking?)
+    }
+
+    /// Describes the result of the other checker.
+    fn peer(&self) -> Option<String> {
+        let PeerMeasurement { name, verdict, seconds: time, memory } = self.peer?;
+        let (time, mib, ratio) = (seconds(*time), memory >> 20, self.ratio()?);
+        Some(match verdict {
+            Verdict::Unknown => format!("{name}: gave up after {time}, {mib} MiB (more than ×{ratio:.1})"),
+            _ => format!("{name}: {verdict} in {time}, {mib} MiB (×{ratio:.1})"),
+        })
     }
 
     /// Returns the total time of `tribunal check` divided by the time for reading and checking.
@@ -118,8 +130,8 @@ impl Table {
             "{processor}, {cores} cores, {memory_gib} GiB, Linux {kernel}, load {load}, tribunal {tribunal}\n\
              read: events per second that one core reads from disk; check: time for checking in memory, on all cores; cpu: its \
              processor time;\n\
-             memory: its peak, without the history; total: time and peak memory of a `tribunal check` process; peer: another tool \
-             (× how many times as long it took)\n\n\
+             memory: its peak, without the history; total: time and peak memory of a `tribunal check` process; peer: the checker of --peer \
+             (× how many times as long its check took)\n\n\
              {}",
             columns(["work", "events", "read", "check", "cpu", "memory", "verdict", "total", "goal", "peer"])
         )
@@ -127,7 +139,7 @@ impl Table {
 
     /// Formats the measurements of one benchmark, followed by its wrong verdicts, and counts its failures.
     pub fn line(&mut self, line: &Line<'_>) -> String {
-        let Line { row, measured } = line;
+        let Line { row, measured, .. } = line;
         let (missed, wrong) = (line.missed(), line.wrong());
         self.lines += 1;
         self.missed += usize::from(!missed.is_empty());
@@ -137,7 +149,7 @@ impl Table {
             let missed: Vec<&str> = missed.into_iter().map(|(_, name)| name).collect();
             let row = json!({
                 "work": row.name, "measured": measured, "goal_seconds": row.goal.seconds, "goal_mib": row.goal.mib,
-                "goal_rate": row.goal.rate, "peer": row.peer.map(|peer| peer.label), "ratio": ratio,
+                "goal_rate": row.goal.rate, "peer": line.peer(), "ratio": ratio,
                 "overhead": overhead, "missed": missed,
             });
             return format!("{row}\n");
@@ -147,7 +159,6 @@ impl Table {
         let only = |text: String| if checked { text } else { String::new() };
         let total = measured.total.as_ref();
         let total = total.map(|total| format!("{}, {}", seconds(total.seconds), mib(total.memory)));
-        let peer = row.peer.map(|peer| format!("{} (×{:.0})", peer.label, line.ratio().unwrap_or(0.0)));
         let mut text = columns([
             row.name,
             &measured.events.to_string(),
@@ -158,7 +169,7 @@ impl Table {
             measured.verdict.as_deref().unwrap_or_default(),
             &total.unwrap_or_default(),
             &line.goal(),
-            &peer.unwrap_or_default(),
+            &line.peer().unwrap_or_default(),
         ]);
         for wrong in wrong {
             let _ = writeln!(text, "  WRONG: {wrong}");
@@ -220,7 +231,7 @@ mod tests {
             total: Some(Total { seconds: 1e4, memory: 1 }),
         };
         let row = rows::Benchmark { goal: rows::Goal { mib: Some(1), rate: Some(1e9), ..row.goal }, ..row };
-        let line = Line { row: &row, measured: &measured };
+        let line = Line { row: &row, measured: &measured, peer: None };
         let mut table = Table::new(Machine::here(), false);
         let header = table.header();
         let columns: Vec<&str> = header.lines().last().expect("it has lines").split_whitespace().collect();

@@ -42,6 +42,7 @@ fn warn_without_effect(args: &BenchArgs) {
     for (ignored, flag) in [
         (args.quick && protocols, "--quick"),
         (args.large && !checkers, "--large"),
+        (args.peer.is_some() && !checkers, "--peer"),
         (corpus != std::env::var_os(CORPUS_VARIABLE) && !checkers, "--corpus"),
     ] {
         if ignored {
@@ -81,16 +82,16 @@ fn of_checkers(selection: &Selection, args: &BenchArgs) -> BenchResult {
     let exit = measure_each(
         &rows,
         |row| row.name,
-        |row| measure_in_child(row, args.corpus.as_deref(), &scratch),
+        |row| measure_in_child(row, args.corpus.as_deref(), args.peer.as_deref(), &scratch),
         |row, measured| {
-            let Some(measured) = measured else {
+            let Some((measured, peer)) = measured else {
                 terminal::warn(&format!(
                     "{}: not measured, the corpus was not found (see --corpus)",
                     row.name
                 ));
                 return Exit::Valid;
             };
-            let line = Line { row, measured: &measured };
+            let line = Line { row, measured: &measured, peer: peer.as_ref() };
             terminal::print(&table.line(&line));
             line.verdict().into()
         },

@@ -5,6 +5,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output, Stdio};
 use tempfile::TempDir;
 
@@ -33,6 +34,31 @@ fn a_row_is_printed_as_text_and_json() {
     assert!(out.contains("register: 862") && out.contains("1 row, 0 with a wrong verdict"), "{out}");
     let (code, _, err) = bench(&["--filter", "frob"]);
     assert_eq!(code, Some(254), "{err}");
+}
+
+#[test]
+fn a_peer_is_measured_on_the_same_history_and_no_ratio_is_claimed_without_one() {
+    let place = TempDir::new().unwrap();
+    let row = |script: &str| {
+        let program = place.path().join("peer");
+        fs::write(&program, format!("#!/bin/sh\n{script}\n")).unwrap();
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+        bench(&["--filter", "862", "--peer", program.to_str().unwrap()])
+    };
+
+    // It reports the lines of the history as its seconds.
+    let (code, out, err) =
+        row(r#"printf '{"name":"wc","verdict":"unknown","seconds":%d,"memory":2097152}' $(wc -l <"$1")"#);
+    assert_eq!(code, Some(0), "{out}{err}");
+    assert!(out.contains("wc: gave up after 1731.00 s, 2 MiB (more than ×"), "{out}");
+
+    for (script, cause) in [("echo linearizable", "must print one JSON object"), ("exit 3", "it failed")] {
+        let (code, _, err) = row(script);
+        assert!(code == Some(255) && err.contains(cause), "{code:?}: {err}");
+    }
+
+    let (_, out, _) = bench(&["--filter", "862", "--json"]);
+    assert!(out.contains(r#""peer":null"#) && out.contains(r#""ratio":null"#), "{out}");
 }
 
 #[test]

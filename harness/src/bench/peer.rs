@@ -1,0 +1,49 @@
+//! Measures another checker on the history of a benchmark, so that both are compared on one machine and in one run.
+
+use super::rows::{Benchmark, CheckerChoice, HistorySource};
+use super::scratch::Scratch;
+use checkers::Verdict;
+use cluster::HarnessError;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// What the program of `--peer` prints about its check of one history.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct PeerMeasurement {
+    /// The name of the checker.
+    pub name: String,
+    /// Its verdict; unknown if it gave up at a limit.
+    pub verdict: Verdict,
+    /// The time for checking the parsed history, in seconds.
+    pub seconds: f64,
+    /// The peak memory of its process, in bytes.
+    pub memory: u64,
+}
+
+/// Runs `program` on the history of a row. Returns `None` unless that is a generated history of registers which is checked.
+///
+/// # Errors
+/// If the program fails, or prints no measurement.
+pub fn measure(
+    program: &Path,
+    row: &Benchmark,
+    history: &Path,
+    scratch: &Scratch,
+) -> Result<Option<PeerMeasurement>, HarnessError> {
+    if !matches!((row.source, row.checker), (HistorySource::Registers(..), CheckerChoice::Model(..))) {
+        return Ok(None);
+    }
+    let failed = |why: String| HarnessError::new(format!("run {} for --peer", program.display()), why);
+
+    let mut command = Command::new(program);
+    command.arg(history).stdin(Stdio::null()).stderr(Stdio::inherit());
+    let output = scratch.run(&mut command).map_err(|error| failed(error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(format!("it failed ({})", output.status)));
+    }
+
+    serde_json::from_slice(&output.stdout).map(Some).map_err(|error| {
+        failed(format!("it must print one JSON object with name, verdict, seconds and memory ({error})"))
+    })
+}
