@@ -10,6 +10,17 @@ pub(crate) fn value(value: Option<Value>) -> String {
     value.map_or_else(|| "nil".to_owned(), |value| value.to_string())
 }
 
+/// Names the events that begin and end an operation. Some formats have both in one record.
+pub(crate) fn events(from: EventNumber, to: EventNumber) -> String {
+    if from.number() == to.number() { format!("event {from}") } else { format!("events {from} and {to}") }
+}
+
+/// Says how much of a valid history was checked: `all 3 keys, 20 operations`.
+pub(crate) fn checked(keys: usize, ops: usize) -> String {
+    let keys = if keys == 1 { "1 key".to_owned() } else { format!("all {keys} keys") };
+    format!("{keys}, {ops} operation{}", if ops == 1 { "" } else { "s" })
+}
+
 /// Formats a list, without its middle if it is long.
 pub(crate) fn list(values: &[Value]) -> String {
     let text = |values: &[Value]| values.iter().map(Value::to_string).collect::<Vec<_>>().join(" ");
@@ -105,5 +116,18 @@ fn result(reply: Option<&Reply>, before: &str) -> String {
         Some(Reply::Count(count)) => format!("{before}{count}"),
         Some(Reply::Held(Some(token))) => format!("{before}{token}"),
         _ => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_of_a_kind_is_named_in_the_singular() {
+        assert_eq!(events(EventNumber(3), EventNumber(3)), "event 3");
+        assert_eq!(events(EventNumber(3), EventNumber(4)), "events 3 and 4");
+        assert_eq!(checked(1, 1), "1 key, 1 operation");
+        assert_eq!(checked(2, 5), "all 2 keys, 5 operations");
     }
 }

@@ -274,7 +274,7 @@ fn numbered(place: usize, op: &Op<'_>) -> String {
 fn full(op: &Op<'_>) -> String {
     let object = op.call.key().map(|key| key.to_string());
     let events = match op.completed {
-        Some(end) => format!("events {} and {}", EventNumber(op.invoked), EventNumber(end)),
+        Some(end) => phrase::events(EventNumber(op.invoked), EventNumber(end)),
         None => format!("event {}", EventNumber(op.invoked)),
     };
     format!(

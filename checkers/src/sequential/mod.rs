@@ -17,7 +17,7 @@ use crate::consistency::linearizable::{
     ConfigurationSet, IMPOSSIBLE_STEP, NumberedModel, OpExplainer, Prepared, SharedBudget, StateCache,
     StopReason,
 };
-use crate::explanation::hints;
+use crate::explanation::{hints, phrase};
 use crate::objects::{many::Many, register::Register};
 use crate::{
     Anomaly, Budget, Checker, Interpretation, Item, Linearizable, Model, NEVER, Object, Report, Verdict,
@@ -128,7 +128,7 @@ impl<O: Object + Clone> Sequential<O> {
     fn report_on_operations(&self, report: Report, prepared: &Prepared<O::Action>) -> Report {
         if report.verdict == Verdict::Valid {
             let (keys, ops) = (prepared.objects.len(), prepared.ops);
-            return Report::valid(self.name(), format!("all {keys} keys, {ops} operations, as transactions"));
+            return Report::valid(self.name(), phrase::checked(keys, ops) + ", as transactions");
         }
         let converted = |mut anomaly: Anomaly| {
             anomaly.story = format!(
@@ -260,9 +260,7 @@ impl<O: Object + Clone> Sequential<O> {
                 Report::invalid(self.name(), "no order agrees with the order of each process", anomalies)
             }
             (true, Some(unknown_reason)) => Report::unknown(self.name(), unknown_reason),
-            (true, None) => {
-                Report::valid(self.name(), format!("all {} keys, {} operations", keys.len(), prepared.ops))
-            }
+            (true, None) => Report::valid(self.name(), phrase::checked(keys.len(), prepared.ops)),
         }
     }
 }

@@ -6,8 +6,8 @@ use super::graph::cycle_finder::Cycle;
 use super::graph::kind;
 use super::phenomenon::{Order, Phenomenon};
 use super::txn_table::{NEVER, TxnOutcome, TxnTable};
-use crate::explanation::hints;
 use crate::explanation::times::shown_times;
+use crate::explanation::{hints, phrase};
 use crate::{Anomaly, CycleStep};
 use history::{EventNumber, Key};
 
@@ -59,8 +59,8 @@ fn when(table: &TxnTable, number: u32) -> String {
     let [both, begin, end] = [&[begin, end][..], &[begin], &[end]].map(|times| shown_times(times, late));
     match (table.outcome_of(number), ended) {
         (_, NEVER) => format!("event {from}{begin}, never completed"),
-        (TxnOutcome::Ok, _) => format!("events {from} and {to}{both}"),
-        (TxnOutcome::Fail, _) => format!("events {from} and {to}{both}, failed"),
+        (TxnOutcome::Ok, _) => format!("{}{both}", phrase::events(from, to)),
+        (TxnOutcome::Fail, _) => format!("{}{both}, failed", phrase::events(from, to)),
         (TxnOutcome::Unknown, _) => format!("event {from}{begin}, unknown since event {to}{end}"),
     }
 }

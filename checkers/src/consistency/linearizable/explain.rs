@@ -97,7 +97,11 @@ impl<'h> OpExplainer<'h> {
                 )
             }
             Some(at) => {
-                format!("events {from} and {}{}", EventNumber(at), self.times(&[time(op.invoked), time(at)]))
+                format!(
+                    "{}{}",
+                    phrase::events(from, EventNumber(at)),
+                    self.times(&[time(op.invoked), time(at)])
+                )
             }
             None => format!("event {from}{began}, never completed"),
         };

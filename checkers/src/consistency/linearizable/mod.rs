@@ -46,7 +46,7 @@ pub(crate) use state_cache::{IMPOSSIBLE_STEP, NumberedModel, StateCache};
 #[cfg(test)]
 pub(crate) use tests::shapes;
 
-use crate::explanation::hints;
+use crate::explanation::{hints, phrase};
 use crate::objects::register::Register;
 use crate::objects::violation::Violation;
 use crate::{Anomaly, Budget, Checker, FastPath, Item, Object, Report, threads};
@@ -352,7 +352,7 @@ impl<O: Object> Checker for Linearizable<O> {
                 self.name(),
                 hints::too_little("vacuous: no operation is known to have had an effect or a result"),
             ),
-            (None, None) => Report::valid(self.name(), format!("all {keys} keys, {ops} operations")),
+            (None, None) => Report::valid(self.name(), phrase::checked(keys, ops)),
         };
         measure(report, &prepared, &checked, largest)
     }
