@@ -8,6 +8,7 @@ use crate::bench::scratch::Scratch;
 use crate::bench::table::{Line, Table};
 use crate::bench::{Selection, clients, measure, measure_in_child, protocols, rows};
 use cluster::HarnessError;
+use std::path::Path;
 
 /// The exit code of a benchmark, or an error with its exit code.
 type BenchResult = Result<Exit, (HarnessError, Exit)>;
@@ -18,8 +19,8 @@ fn selection(args: &BenchArgs) -> Selection {
 
 /// Runs the benchmarks that `args` selects, and prints their table. Returns `Exit::Invalid` if a verdict was wrong, and
 /// `Exit::Unknown` if a checker reached none.
-pub fn bench(args: &BenchArgs) -> Exit {
-    warn_without_effect(args);
+pub fn bench(args: &BenchArgs, peer: Option<&Path>) -> Exit {
+    warn_without_effect(args, peer);
     let ended = match (args.what, &args.measure) {
         (BenchTarget::Protocols, _) => of_protocols(&selection(args), args.json),
         (BenchTarget::Clients, _) => match args.answer {
@@ -29,20 +30,20 @@ pub fn bench(args: &BenchArgs) -> Exit {
             None => of_clients(&selection(args), args.json),
         },
         (BenchTarget::Checkers, Some(row)) => measure_here(row, args),
-        (BenchTarget::Checkers, None) => of_checkers(&selection(args), args),
+        (BenchTarget::Checkers, None) => of_checkers(&selection(args), args, peer),
     };
     ended.unwrap_or_else(|(error, exit)| terminal::fail(&error, exit))
 }
 
 /// Warns of options that these benchmarks ignore.
-fn warn_without_effect(args: &BenchArgs) {
+fn warn_without_effect(args: &BenchArgs, peer: Option<&Path>) {
     let (checkers, protocols) = (args.what == BenchTarget::Checkers, args.what == BenchTarget::Protocols);
     // The variable may be set for all benchmarks.
     let corpus = args.corpus.as_ref().map(|path| path.as_os_str().to_owned());
     for (ignored, flag) in [
         (args.quick && protocols, "--quick"),
         (args.large && !checkers, "--large"),
-        (args.peer.is_some() && !checkers, "--peer"),
+        (peer.is_some() && !checkers, "--peer"),
         (corpus != std::env::var_os(CORPUS_VARIABLE) && !checkers, "--corpus"),
     ] {
         if ignored {
@@ -69,7 +70,7 @@ fn scratch() -> Result<Scratch, (HarnessError, Exit)> {
     Scratch::new(signals::on_signal).map_err(|error| (error, Exit::Harness))
 }
 
-fn of_checkers(selection: &Selection, args: &BenchArgs) -> BenchResult {
+fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> BenchResult {
     let rows = selection.checkers();
     if rows.is_empty() {
         return Err(usage(format!("no benchmark has {:?} in its name", selection.filter)));
@@ -82,7 +83,7 @@ fn of_checkers(selection: &Selection, args: &BenchArgs) -> BenchResult {
     let exit = measure_each(
         &rows,
         |row| row.name,
-        |row| measure_in_child(row, args.corpus.as_deref(), args.peer.as_deref(), &scratch),
+        |row| measure_in_child(row, args.corpus.as_deref(), peer, &scratch),
         |row, measured| {
             let Some((measured, peer)) = measured else {
                 terminal::warn(&format!(

@@ -76,7 +76,7 @@ fn run(command: Command) -> ExitCode {
         Command::Record(args) => test::record(args.spec()).into(),
         Command::Machine => vm::run_guest(),
         Command::Check { args, mapping, trust } => check::check(&args, &mapping, trust.is_given).into(),
-        Command::Bench(args) => bench::bench(&args).into(),
+        Command::Bench { args, peer } => bench::bench(&args, peer.as_deref()).into(),
         Command::List { args, .. } => list::list(&args).into(),
         Command::Init { args, more } => match &more.compose {
             Some(file) => definitions::init_for_compose(&args, file).into(),

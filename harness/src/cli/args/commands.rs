@@ -40,7 +40,16 @@ pub enum Command {
         trust: Trust,
     },
     /// Measure the speed of checkers or protocols
-    Bench(BenchArgs),
+    Bench {
+        #[command(flatten)]
+        args: BenchArgs,
+        /// Also measure this program, another checker, on the generated histories of registers
+        ///
+        /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict" (valid, invalid or unknown), the
+        /// "seconds" that it took to check the parsed history, and its peak "memory" in bytes.
+        #[arg(long, value_name = "PROGRAM")]
+        peer: Option<PathBuf>,
+    },
     /// List systems, workloads, faults, targets, bugs and models
     List {
         #[command(flatten)]

@@ -145,12 +145,6 @@ pub struct BenchArgs {
     /// Directory of recorded histories with their MANIFEST.tsv [default: shared/corpus in or above the current directory]
     #[arg(long, value_name = "DIR", env = CORPUS_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub corpus: Option<PathBuf>,
-    /// Also measure this program, another checker, on the generated histories of registers
-    ///
-    /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict" (valid, invalid or unknown), the
-    /// "seconds" that it took to check the parsed history, and its peak "memory" in bytes.
-    #[arg(long, value_name = "PROGRAM")]
-    pub peer: Option<PathBuf>,
     /// Run this benchmark in this process (started by `bench` for each one)
     #[arg(long, hide = true, requires = "file")]
     pub measure: Option<String>,
