@@ -159,13 +159,14 @@ fn soak_reference_nodes_in_pods_get_each_fault_and_a_known_bug_is_found_again() 
 #[ignore = "soak: needs root, and runs Kubernetes"]
 fn soak_etcd_in_a_stateful_set_is_valid_ten_times_with_deletions_and_a_rollout() {
     let cluster = Cluster::with_examples();
-    let plan = r#"[[1, "pod:delete:primaries"], [3, "repair:pod"], [14, "pod:force:one"], [15, "repair:pod"],
-        [26, "pod:rollout"], [40, "repair:pod"]]"#;
+    // A fault is skipped until the last pod is back, which takes more than ten seconds on a busy machine.
+    let plan = r#"[[1, "pod:delete:primaries"], [3, "repair:pod"], [26, "pod:force:one"], [27, "repair:pod"],
+        [50, "pod:rollout"], [64, "repair:pod"]]"#;
     fs::write(cluster.path("project/plan.json"), plan).unwrap();
 
     let test = |seed| {
         let words = format!(
-            "test etcd --on kubernetes --manifests etcd.yaml --plan plan.json --time-limit 42s --rate 40 --seed {seed}"
+            "test etcd --on kubernetes --manifests etcd.yaml --plan plan.json --time-limit 66s --rate 40 --seed {seed}"
         );
         cluster.expect(&words, 0, &["pod 3 installed\n"]);
     };
