@@ -1,4 +1,7 @@
-"""For MongoDB: `init IPS` forms the replica set, and `client IP W READ_CONCERN` executes operations."""
+"""For MongoDB: `init IPS` forms the replica set, and `client IP W READ_CONCERN` executes operations.
+
+`admin IP DATABASE COMMAND` sends a command in JSON to one member, and `documents IP` prints what that member has.
+"""
 
 import json
 import sys
@@ -59,5 +62,10 @@ def serve(ip: str, w: str, read: str) -> None:
 
 if sys.argv[1] == "init":
     init(sys.argv[2].split(","))
+elif sys.argv[1] == "admin":
+    connect(sys.argv[2])[sys.argv[3]].command(json.loads(sys.argv[4]))
+elif sys.argv[1] == "documents":
+    for document in connect(sys.argv[2]).tribunal.objects.find(sort=[("_id", 1)]):
+        print(document)
 else:
     serve(*sys.argv[2:])
