@@ -6,7 +6,7 @@ use crate::report::markup;
 use crate::spec::command::quote_for_shell;
 use std::fmt::Write;
 
-/// The largest number of characters in a cell on a terminal.
+/// The largest number of characters in a line of a cell on a terminal.
 const MAX_WIDTH: usize = 46;
 
 /// The rows of the table: a name, and a cell for each system.
@@ -71,9 +71,7 @@ pub fn text(comparison: &Comparison) -> String {
     let heads = comparison.systems.iter().map(|system| system.system.clone()).collect();
     let mut rows = rows(comparison);
     rows.insert(0, (String::new(), heads));
-    for cell in rows.iter_mut().flat_map(|(_, cells)| cells) {
-        *cell = shortened(cell);
-    }
+    let rows: Vec<_> = rows.into_iter().flat_map(|(name, cells)| wrapped(name, &cells)).collect();
 
     let width =
         |cells: &mut dyn Iterator<Item = &String>| cells.map(|cell| cell.chars().count()).max().unwrap_or(0);
@@ -94,16 +92,27 @@ pub fn text(comparison: &Comparison) -> String {
     page
 }
 
-/// Returns the words of a cell that fit into a column, and `…` for the others. Only a first word that is too long is cut.
-fn shortened(cell: &str) -> String {
-    if cell.chars().count() <= MAX_WIDTH {
-        return cell.to_owned();
-    }
+/// Returns a row as several, so that its cells fit into their columns. Only the first of them has the name.
+fn wrapped(name: String, cells: &[String]) -> Vec<(String, Vec<String>)> {
+    let cells: Vec<Vec<String>> = cells.iter().map(|cell| lines(cell)).collect();
+    let height = cells.iter().map(Vec::len).max().unwrap_or(0).max(1);
 
-    // The last of these characters gives way to the ellipsis. If it is a space, the word before it is complete.
-    let mut kept: Vec<char> = cell.chars().take(MAX_WIDTH).collect();
-    kept.truncate(kept.iter().rposition(|letter| *letter == ' ').unwrap_or(MAX_WIDTH - 1));
-    format!("{}…", String::from_iter(kept).trim_end_matches([' ', ',', ':']))
+    let names = std::iter::once(name).chain(std::iter::repeat(String::new()));
+    let line = |at: usize| cells.iter().map(|lines| lines.get(at).cloned().unwrap_or_default()).collect();
+    names.zip((0..height).map(line)).collect()
+}
+
+/// Breaks a cell into lines between its words. Only a word that is longer than a line is broken itself.
+fn lines(cell: &str) -> Vec<String> {
+    let letters: Vec<char> = cell.chars().collect();
+    let (mut rest, mut lines) = (&letters[..], Vec::new());
+    while rest.len() > MAX_WIDTH {
+        let space = rest[..=MAX_WIDTH].iter().rposition(|letter| *letter == ' ');
+        lines.push(String::from_iter(&rest[..space.unwrap_or(MAX_WIDTH)]));
+        rest = &rest[space.map_or(MAX_WIDTH, |at| at + 1)..];
+    }
+    lines.push(String::from_iter(rest));
+    lines
 }
 
 /// Returns the table of a comparison as an HTML page, with a bar for each value.
@@ -134,15 +143,17 @@ mod tests {
     }
 
     #[test]
-    fn long_cells_end_after_a_whole_word() {
-        let failure = "157 fail: not the leader, and no leader is known";
-        assert_eq!(shortened(failure), "157 fail: not the leader, and no leader is…");
+    fn long_cells_continue_on_the_next_line() {
+        let cells = ["157 fail: not the leader, and no leader is known", "none"].map(str::to_owned);
+        let rows = wrapped("failures".to_owned(), &cells);
+        let rows: Vec<String> =
+            rows.iter().map(|(name, cells)| format!("{name}|{}", cells.join("|"))).collect();
+        assert_eq!(rows, ["failures|157 fail: not the leader, and no leader is|none", "|known|"]);
 
         let word = |length: usize| "ä".repeat(length);
-        assert_eq!(shortened(&word(MAX_WIDTH)), word(MAX_WIDTH));
-        assert_eq!(shortened(&word(MAX_WIDTH + 1)), word(MAX_WIDTH - 1) + "…");
-        let fitting = format!("a {}", word(MAX_WIDTH - 3));
-        assert_eq!(shortened(&format!("{fitting} b")), format!("{fitting}…"));
+        assert_eq!(lines(&word(MAX_WIDTH)), [word(MAX_WIDTH)]);
+        assert_eq!(lines(&word(MAX_WIDTH + 1)), [word(MAX_WIDTH), word(1)]);
+        assert_eq!(lines(&format!("{} b", word(MAX_WIDTH))), [word(MAX_WIDTH), "b".to_owned()]);
     }
 
     #[test]
