@@ -21,7 +21,12 @@ pub struct PeerMeasurement {
     pub memory: u64,
 }
 
-/// Runs `program` on the history of a row. Returns `None` unless that is a generated history of registers which is checked.
+/// Returns whether a peer is measured on a row: its history is a generated one of registers, which is checked.
+pub fn applies_to(row: &Benchmark) -> bool {
+    matches!((row.source, row.checker), (HistorySource::Registers(..), CheckerChoice::Model(..)))
+}
+
+/// Runs `program` on the history of a row. Returns `None` for the rows on which no peer is measured.
 ///
 /// # Errors
 /// If the program fails, or prints no measurement.
@@ -31,7 +36,7 @@ pub fn measure(
     history: &Path,
     scratch: &Scratch,
 ) -> Result<Option<PeerMeasurement>, HarnessError> {
-    if !matches!((row.source, row.checker), (HistorySource::Registers(..), CheckerChoice::Model(..))) {
+    if !applies_to(row) {
         return Ok(None);
     }
     let failed = |why: String| HarnessError::new(format!("run {} for --peer", program.display()), why);

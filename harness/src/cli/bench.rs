@@ -6,7 +6,7 @@ use super::terminal::{self, progress, signals};
 use crate::bench::machine::Machine;
 use crate::bench::scratch::Scratch;
 use crate::bench::table::{Line, Table};
-use crate::bench::{Selection, clients, measure, measure_in_child, protocols, rows};
+use crate::bench::{Selection, clients, measure, measure_in_child, peer, protocols, rows};
 use cluster::HarnessError;
 use std::path::Path;
 
@@ -74,6 +74,11 @@ fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> 
     let rows = selection.checkers();
     if rows.is_empty() {
         return Err(usage(format!("no benchmark has {:?} in its name", selection.filter)));
+    }
+    if peer.is_some() && !rows.iter().any(peer::applies_to) {
+        terminal::warn(
+            "--peer has no effect: it is measured on generated histories of registers, and none is selected",
+        );
     }
 
     let scratch = scratch()?;

@@ -57,6 +57,9 @@ fn a_peer_is_measured_on_the_same_history_and_no_ratio_is_claimed_without_one() 
         assert!(code == Some(255) && err.contains(cause), "{code:?}: {err}");
     }
 
+    let (_, _, err) = bench(&["--filter", "lock", "--peer", "absent"]);
+    assert!(err.contains("--peer has no effect"), "{err}");
+
     let (_, out, _) = bench(&["--filter", "862", "--json"]);
     assert!(out.contains(r#""peer":null"#) && out.contains(r#""ratio":null"#), "{out}");
 }
