@@ -18,6 +18,7 @@ pub fn show(line: &str) {
 pub struct Progress {
     drawn: Option<Instant>,
     limit: Duration,
+    main_began: Option<Time>,
     last: (Time, u64, u64, u64),
     wanted: bool,
     enabled: bool,
@@ -31,6 +32,7 @@ impl Progress {
         Progress {
             drawn: None,
             limit,
+            main_began: None,
             last: (Time::ZERO, 0, 0, 0),
             wanted,
             enabled: wanted && stderr().is_terminal(),
@@ -58,7 +60,11 @@ impl Progress {
         self.last = (now, tally.ok, tally.fail, tally.unknown);
         let phase = match tally.phase {
             None => "deploying".to_owned(),
-            Some(Phase::Main) => format!("{:.0}s of {:.0}s", now.as_secs_f64(), self.limit.as_secs_f64()),
+            Some(Phase::Main) => {
+                let elapsed = now.since(*self.main_began.get_or_insert(now));
+                let of = if elapsed > self.limit + REDRAW_INTERVAL { ", extended from" } else { " of" };
+                format!("{:.0}s{of} {:.0}s", elapsed.as_secs_f64(), self.limit.as_secs_f64())
+            }
             Some(phase) => phase.to_string(),
         };
         let active_faults: Vec<&str> = tally.active_faults.values().map(String::as_str).collect();
@@ -125,6 +131,22 @@ impl ReadProgress {
     pub fn clear(&mut self) {
         if self.enabled && self.drawn.take().is_some() {
             show("");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_line_counts_from_the_beginning_of_the_main_phase_and_says_when_it_is_extended() {
+        let mut progress = Progress::new(Duration::from_secs(30), true);
+        let tally = Tally { phase: Some(Phase::Main), ..Tally::default() };
+        for (seconds, phase) in [(5, "0s of 30s ·"), (35, "30s of 30s ·"), (39, "34s, extended from 30s ·")]
+        {
+            let line = progress.line(Time::ZERO + Duration::from_secs(seconds), &tally);
+            assert!(line.starts_with(phase), "{line}");
         }
     }
 }
