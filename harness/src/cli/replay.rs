@@ -26,6 +26,7 @@ pub fn replay(args: &ReplayArgs, more: &MoreReplayArgs, trusted: bool) -> Exit {
         Ok(run) => run,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
+    run.warning().iter().for_each(|warning| terminal::warn(warning));
 
     repeat(args, more, &run)
         .unwrap_or_else(|error| github::fail(&run.test.title(), &error, signals::exit_after_error()))

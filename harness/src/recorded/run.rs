@@ -28,6 +28,8 @@ pub struct RecordedRun {
     pub spec: TestSpec,
     /// The digest of the run's history, which shows whether a repeated run is equal; `None` if the history was not checked.
     pub digest: Option<String>,
+    /// The path of the original definition if nothing is there, so that the copy in the run is used.
+    missing_definition: Option<String>,
     /// Removes the unpacked files at the end.
     unpacked: Option<TempDir>,
 }
@@ -65,6 +67,15 @@ impl RecordedRun {
         Ok(analyze::read(&self.run_directory.history_path())?.0)
     }
 
+    /// Returns a warning if the run will be repeated without the files that were beside its definition.
+    pub fn warning(&self) -> Option<String> {
+        let original = self.missing_definition.as_ref()?;
+        Some(format!(
+            "the definition {original} is not here, so its copy in the run is used; if it needs files that were beside it, \
+             run this command in the directory in which the test was run"
+        ))
+    }
+
     fn is_own(&self) -> bool {
         self.unpacked.is_none() && seal::is_own(&self.run_directory.path.join("."), &self.test)
     }
@@ -85,7 +96,10 @@ impl RecordedRun {
             true => failed("its test.json lacks the arguments to repeat it; if a program in Rust made it, run that again"),
             false => failed(&format!("its test.json has unusable arguments: {why}")),
         })?;
+        let original = spec.system.clone();
         let mut spec = on_this_machine(spec, &run.path);
+        // A portable file brings the scripts of its definition.
+        let missing_definition = Some(original).filter(|it| *it != spec.system && unpacked.is_none());
 
         // Until test.json recorded the model, power cuts kept only what was synced.
         let cuts_real_disks =
@@ -97,7 +111,7 @@ impl RecordedRun {
         let verdict = fs::read(run.path.join("verdict.json")).ok();
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
-        Ok(RecordedRun { run_directory: run, test, spec, digest, unpacked })
+        Ok(RecordedRun { run_directory: run, test, spec, digest, missing_definition, unpacked })
     }
 }
 

@@ -4,8 +4,8 @@ use super::PreparedTest;
 use super::assembly::Assembly;
 use crate::backends::Disks;
 use crate::spec::{Faults, TestSpec, command, passwords};
-use crate::store::run_directory::{ApplicationFacts, Host, NamedFaults, TestFile};
-use crate::store::seal;
+use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, NamedFaults, TestFile};
+use crate::store::{portable, seal};
 use history::FaultKind;
 use history::internal::Kind;
 use std::path::Path;
@@ -18,10 +18,7 @@ impl PreparedTest {
         let Assembly { test, system, workload, level, nodes, concurrency, seed, bug, .. } = &self.assembly;
         let (spec, faults, run) = (&test.spec, &self.faults, &self.run_directory.path);
         let millis = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
-        // The original files may change or vanish; the copies stay with the run.
-        let repeated = test.is_built_in().then(|| self.assembly.reproducible(faults).naming_copies(run));
-        let repeated =
-            repeated.map(|spec| TestSpec { command: passwords::hide_in_command(&spec.command), ..spec });
+        let repeated = test.is_built_in().then(|| self.repeated());
         let reproduce =
             repeated.as_ref().map(|spec| passwords::hide(&command::words(spec))).unwrap_or_default();
         let (nemesis_file, plan_file) = match &spec.faults {
@@ -88,5 +85,18 @@ impl PreparedTest {
             host: Host::here(),
             vm: None,
         }
+    }
+
+    /// Returns the test that repeats the run. The original files may change or vanish, so it names the copies in the run.
+    fn repeated(&self) -> TestSpec {
+        let run = &self.run_directory.path;
+        let mut spec = self.assembly.reproducible(&self.faults).naming_copies(run);
+        spec.command = passwords::hide_in_command(&spec.command);
+
+        // Any other definition may have programs beside it, of which the run has no copies.
+        if portable::is_unpacked(Path::new(&spec.system)) {
+            spec.system = run.join(DEFINITION_FILE).display().to_string();
+        }
+        spec
     }
 }

@@ -32,6 +32,9 @@ const FILES: [&str; 8] = [
 /// The options that name a program or file of this machine, in runs of versions that recorded only a command line.
 const OWN_PROGRAMS: [&str; 3] = ["--kernel", "--docker-command", "--static-binary"];
 
+/// How the name of the temporary directory begins into which a portable file is unpacked.
+const UNPACKED: &str = "tribunal-unpacked-";
+
 /// The size of the largest file beside a definition that is packed, in bytes.
 const MAX_SCRIPT: u64 = 1 << 20;
 
@@ -113,7 +116,7 @@ impl Portable {
     /// # Errors
     /// If they cannot be written.
     pub fn unpack(&self) -> io::Result<TempDir> {
-        let directory = TempDir::new()?;
+        let directory = TempDir::with_prefix(UNPACKED)?;
         // Other names could lead out of the directory.
         for (name, text) in self.files.iter().filter(|(name, _)| is_file_of_run(name)) {
             fs::write(directory.path().join(name), text)?;
@@ -121,6 +124,12 @@ impl Portable {
         write_scripts(&self.scripts, directory.path())?;
         Ok(directory)
     }
+}
+
+/// Returns whether a definition was unpacked from a portable file, and will therefore be removed.
+pub fn is_unpacked(definition: &Path) -> bool {
+    let directory = definition.parent().and_then(Path::file_name).unwrap_or_default();
+    definition.ends_with(DEFINITION_FILE) && directory.to_string_lossy().starts_with(UNPACKED)
 }
 
 /// Returns the files that a definition names if it is the copy in a recorded run; otherwise none. `text` is its text.

@@ -193,6 +193,13 @@ fn the_scripts_of_a_portable_file_are_shown_and_kept_for_the_next_replay() {
     fs::write(project.path().join("bug.tribunal"), portable.to_string()).expect("it can be written");
     project.is_refused("replay bug.tribunal");
     project.starts_node("replay bug.tribunal --trust");
+
+    // The unpacked files are gone by now, so the command that repeats the new run must not name them.
     project.shell("mv store/broken-register/2* again; cp simulated/latest/history.jsonl again");
+    let named = json_file(&project.path().join("again/test.json"))["again"][1].to_string();
+    assert!(named.contains("store/broken-register/2") && named.ends_with("/system.toml\""), "{named}");
     project.starts_node("replay again");
+
+    let ended = project.run("replay own");
+    assert!(ended.err.contains("the definition broken.toml is not here"), "{}", ended.transcript());
 }
