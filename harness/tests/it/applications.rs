@@ -362,8 +362,9 @@ fn the_mended_shop_keeps_its_rules() {
 #[ignore = "soak: runs the shop until both bugs have shown"]
 fn soak_the_shop_sells_a_seat_twice_and_ships_an_order_twice() {
     let project = Project::shop();
-    project.write("plan.json", &pauses_of_the_shop(15));
-    project.expect(1, "test shop.toml --on netns --plan plan.json --time-limit 60s --fail-fast=false");
+    // Only a pause that meets a shipment in progress shows the second bug, and most pauses do not.
+    project.write("plan.json", &pauses_of_the_shop(45));
+    project.expect(1, "test shop.toml --on netns --plan plan.json --time-limit 180s --fail-fast=false");
     assert_eq!(project.reports()["every paid order ships once"]["verdict"], "invalid");
     let events = project.events_of("no seat is sold twice");
     assert_eq!(events.iter().filter(|event| event.contains("→ front buy {")).count(), 2, "{events:?}");
