@@ -11,7 +11,7 @@ use super::kernel;
 use super::mappings::COLLECT_INTERVAL;
 use super::names::{NameDurability, attic_of};
 use super::unsynced::read_plain;
-use super::volume::{AttributeChanges, NewFileAttributes, Volume};
+use super::volume::{AttributeChanges, Attributes, NewFileAttributes, Volume};
 use history::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -324,19 +324,21 @@ impl Mirror {
     fn restore(&mut self, number: u64, directory: &Path, restoration: &mut Restoration) -> io::Result<()> {
         let mut durable = BTreeMap::new();
         for (_, _, name) in self.volume.list(number)? {
-            durable.insert(name.clone(), self.volume.look_up(number, &name)?.number);
+            durable.insert(name.clone(), self.volume.look_up(number, &name)?);
         }
 
         for entry in fs::read_dir(self.ordinary.join(directory))? {
             let (entry, wanted) = entry.map(|entry| (entry.path(), durable.get(&entry.file_name())))?;
             let metadata = fs::symlink_metadata(&entry)?;
             let was = restoration.before.get(&id_of(&metadata));
-            if was != wanted {
+            // A file with several names is made anew, so that a name which returns is linked to those that have stayed.
+            let has_links = wanted.is_some_and(|twin| !twin.durable.is_dir() && twin.links > 1);
+            if was != wanted.map(|twin| &twin.number) || has_links {
                 if metadata.is_dir() { fs::remove_dir_all(&entry) } else { fs::remove_file(&entry) }?;
             }
         }
 
-        for (name, number) in durable {
+        for (name, Attributes { number, .. }) in durable {
             let relative = directory.join(name);
             let (ordinary, durable) = (self.ordinary.join(&relative), self.durable.join(&relative));
             let is_missing = fs::symlink_metadata(&ordinary).is_err();
@@ -409,4 +411,45 @@ fn copy_contents(from: &File, to: &File) -> io::Result<()> {
     data_chunks(from)?
         .into_iter()
         .try_for_each(|offset| to.write_all_at(&read_plain(from, offset, CHUNK)?, offset))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_a_power_cut_brings_back_is_linked_to_the_other_names_of_its_file() {
+        for (removed, other) in [("a", "b"), ("b", "a"), ("a", "c/d")] {
+            let top = tempfile::tempdir().unwrap();
+            let data = top.path().join("data");
+            let metadata = |name: &str| data.join(name).metadata().unwrap();
+            fs::create_dir_all(data.join("c")).unwrap();
+            fs::write(data.join(removed), "text").unwrap();
+            let mut mirror = Mirror::new(&data).unwrap();
+            let place = |name: &str| {
+                let path = data.join(name);
+                let directory = File::open(path.parent().unwrap()).unwrap();
+                Place {
+                    directory: id_of(&directory.metadata().unwrap()),
+                    name: path.file_name().unwrap().to_owned(),
+                    before: path.metadata().ok(),
+                    path,
+                    _handle: directory,
+                }
+            };
+
+            let link = Change::Link { file: metadata(removed), to: place(other) };
+            fs::hard_link(data.join(removed), data.join(other)).unwrap();
+            mirror.repeat(&link).unwrap();
+            mirror.sync(None, false).unwrap();
+
+            let removal = Change::Remove(place(removed));
+            fs::remove_file(data.join(removed)).unwrap();
+            mirror.repeat(&removal).unwrap();
+            mirror.cut_power(None).unwrap();
+
+            assert_eq!(id_of(&metadata(removed)), id_of(&metadata(other)), "{removed} and {other}");
+            assert_eq!(fs::read_to_string(data.join(other)).unwrap(), "text");
+        }
+    }
 }

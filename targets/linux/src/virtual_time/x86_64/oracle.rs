@@ -74,7 +74,7 @@ fn files_timers_and_signals_behave_as_those_of_the_kernel() {
 #[test]
 #[ignore = "real: needs Python, ptrace and namespaces"]
 fn a_power_cut_leaves_exactly_what_was_synced() {
-    for seed in 0..tiers::scaled(1, 30) {
+    for seed in 0..tiers::scaled(1, 200) {
         assert_eq!(in_world("disk.py", "40", seed), "had something to lose\n", "seed {seed}");
     }
 }
