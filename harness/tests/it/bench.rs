@@ -57,7 +57,7 @@ fn a_peer_is_measured_on_the_same_history_and_no_ratio_is_claimed_without_one() 
         assert!(code == Some(255) && err.contains(cause), "{code:?}: {err}");
     }
 
-    let (_, _, err) = bench(&["--filter", "lock", "--peer", "absent"]);
+    let (_, _, err) = bench(&["--filter", "lists: 10k, one", "--peer", "absent"]);
     assert!(err.contains("--peer has no effect"), "{err}");
 
     let (_, out, _) = bench(&["--filter", "862", "--json"]);
