@@ -33,6 +33,12 @@ pub trait Protocol: Sized + Send + 'static {
     /// Whether a node loses its state when its process ends, and gets it back from other nodes.
     const STATE_IN_MEMORY: bool = false;
 
+    /// Returns the names of all kinds of messages. A protocol that wraps its messages in a struct names those inside it.
+    #[doc(hidden)]
+    fn message_names() -> &'static [&'static str] {
+        serde_aux::serde_introspection::serde_introspect::<Self::Message>()
+    }
+
     /// Starts the node `me`, for the first time or after a restart. `founders` are the initial members of the cluster,
     /// the same at every node and every start; a node that joined later is not among them. `disk` holds the records
     /// that the node has persisted, in order, and `rng` is its only source of randomness. Nothing can be sent here: a

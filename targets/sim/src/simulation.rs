@@ -15,7 +15,6 @@ use history::{
     MessageKind, NodeId, Outcome, ProcessId, Rng, Time, UnknownReason,
 };
 use protocols::{Bug, ClusterInvariants, Effect, Input, Options, Protocol, RequestId, wire};
-use serde_aux::serde_introspection::serde_introspect;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -474,7 +473,7 @@ impl<P: Protocol> Cluster for Simulation<P> {
         Abilities {
             calls: P::INFO.serves.to_vec(),
             faults: FaultKind::ALL.into_iter().map(|kind| (kind, self.supports(kind))).collect(),
-            messages: serde_introspect::<P::Message>()
+            messages: P::message_names()
                 .iter()
                 .map(|name| MessageKind::of(&format_args!("{name}")))
                 .collect(),

@@ -129,6 +129,10 @@ impl Protocol for Viewstamped {
     };
     const STATE_IN_MEMORY: bool = true;
 
+    fn message_names() -> &'static [&'static str] {
+        serde_aux::serde_introspection::serde_introspect::<Body>()
+    }
+
     fn boot(
         me: NodeId,
         founders: &[NodeId],
