@@ -146,6 +146,15 @@ impl Executor {
         self.steps.iter_mut().for_each(|step| step.at = step.at + by);
     }
 
+    /// Delays the next fault and all later steps until just after `now`, if it is due. The repairs before it stay due.
+    pub fn postpone_faults(&mut self, now: Time) {
+        let first = self.steps.iter().position(|step| !step.action.is_repair()).unwrap_or(self.steps.len());
+        if let Some(fault) = self.steps.get(first).filter(|fault| fault.at <= now) {
+            let by = Time(now.0 + 1).since(fault.at);
+            self.steps.range_mut(first..).for_each(|step| step.at = step.at + by);
+        }
+    }
+
     /// Returns whether a fault waits for an event, so that the cluster has to be observed often.
     pub fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()

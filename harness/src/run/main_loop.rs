@@ -250,7 +250,8 @@ impl<'r, W: Write> Run<'r, W> {
     /// Keeps calls of the main phase open for `late_answers` after their timeout. If the order is paced, faults wait until the system has
     /// recovered.
     pub(super) fn patient(self, late_answers: Duration, order: Order) -> Run<'r, W> {
-        let pace = order.paced.then(|| Pace::new(self.config.heal, !order.sparse));
+        let has_replicas = !order.sparse && self.cluster.nodes().len() > 1;
+        let pace = order.paced.then(|| Pace::new(self.config.heal, has_replicas));
         Run { late: LateCalls::new(late_answers), pace, ..self }
     }
 

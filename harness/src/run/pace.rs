@@ -73,6 +73,11 @@ impl Pace {
 
     /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing leader shows that.
     pub fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
+        // A real clock passes a repair and the fault after it at once. That fault has to wait for the recovery from this repair.
+        if executor.next_step().is_some_and(|step| step.action.is_repair()) {
+            executor.postpone_faults(now);
+        }
+
         let Some((step, changed)) = executor.next_step().filter(|step| step.at <= now).zip(self.changed)
         else {
             return;
@@ -90,5 +95,38 @@ impl Pace {
         if waited < limit.min(self.limit) && (self.has_calls || is_leaderless) {
             executor.postpone(now.since(step.at) + STEP);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{FaultKind, NodeId, Rng};
+    use nemesis::ClusterView;
+    use nemesis::internal::{Due, Plan, Step};
+
+    #[test]
+    fn a_fault_waits_for_the_recovery_from_a_repair_that_was_due_with_it() {
+        let kill = history::Fault::Kill { nodes: vec![NodeId(1)] };
+        let plan =
+            Plan(vec![Step::repair(Time(1), &FaultKind::Kill.into()), Step::exact(Time(2), kill.into())]);
+        let mut executor = Executor::new(plan, Time::ZERO, Rng::new(0));
+        let mut pace = Pace::new(Duration::from_secs(15), true);
+
+        let mut injected_at = |now: Time| {
+            pace.hold(&mut executor, now, true);
+            let (nodes, none) = (NodeId::all(1), Vec::new);
+            let (spares, primaries, serving, recovering) = (none(), none(), none(), none());
+            let view =
+                ClusterView { now, nodes, spares, primaries, serving, recovering, received: Vec::new() };
+
+            let due = executor.due_actions(&view);
+            for action in &due {
+                let Due::Inject(fault) = action else { panic!("{action:?}") };
+                pace.observe(now, &Event::Inject(Box::new(fault.clone().into())));
+            }
+            due.len()
+        };
+        assert_eq!([1, 2, 14, 17].map(|seconds| injected_at(Time::from_secs(seconds))), [1, 0, 0, 1]);
     }
 }
