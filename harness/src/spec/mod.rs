@@ -18,6 +18,7 @@ pub(crate) mod suggest;
 pub(crate) mod swarm;
 pub(crate) mod syntax;
 mod target;
+pub(crate) mod themes;
 mod values;
 
 pub use crate::backends::Target;

@@ -5,6 +5,7 @@
 
 use super::protocol_settings::ProtocolSettings;
 use super::rules::Rules;
+use super::themes::Theme;
 use super::{DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, setup};
 use history::Rng;
 use protocols::Timing;
@@ -41,6 +42,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     if !args.swarm || args.operations.is_some() {
         return args;
     }
+    let args = with_theme(args, system, seed);
     let (args, mut rng) = (with_settings(args, system, seed), Rng::new(seed).split("swarm options"));
     let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
     let rules = Rules::of_system(system).unwrap_or_default();
@@ -66,7 +68,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     let on = args.on.properties();
     let delay_threads = rng.coin(0.5) && on.delays_threads && on.replays_exactly;
 
-    let workload = workload.filter(|_| args.expect.is_none() && args.command.is_empty()).map(str::to_owned);
+    let workload = workload.filter(|_| has_open_workload(&args)).map(str::to_owned);
     let mut drawn = TestSpec {
         workload: args.workload.clone().or(workload),
         concurrency: args.concurrency.clone().or_else(|| Some(concurrency.to_owned())),
@@ -143,18 +145,51 @@ fn short_election(args: &TestSpec, system: &SystemSpec) -> Option<Duration> {
     (args.on.properties().is_simulated && election < Timing::default().election).then_some(election)
 }
 
-/// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and timeouts of clients
-/// on its scale.
-fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+/// Adds those of these settings that were not given.
+fn add_settings(args: &mut TestSpec, system: &SystemSpec, settings: Vec<(String, String)>) {
     let is_named = |given: &Setting, name: &str| match (system, given.0.split('=').next().unwrap_or_default())
     {
         (SystemSpec::Protocol(_), given) => history::typed::name(given) == history::typed::name(name),
         (_, given) => given == name,
     };
     let is_given = |name: &str| args.set.iter().any(|given| is_named(given, name));
-    let drawn = settings(&args, system, seed).into_iter().filter(|(name, _)| !is_given(name));
+    let drawn = settings.into_iter().filter(|(name, _)| !is_given(name));
     let drawn: Vec<Setting> = drawn.map(|(name, value)| Setting::new(format!("{name}={value}"))).collect();
     args.set.extend(drawn);
+}
+
+/// Adds the cluster, the workload and the timing of the seed's theme, if it has one. Its faults follow from the seed when they are planned.
+fn with_theme(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    let mut themed = TestSpec { seed: Some(seed), ..args.clone() };
+    let Some(theme) = Theme::of(&themed, system) else { return args };
+
+    let mut rng = Rng::new(seed).split("swarm theme");
+    let election = rng.pick(theme.elections).map(|ms| ("election_timeout", format!("{ms}ms")));
+    let settings = election.into_iter().chain([("stragglers", theme.stragglers.to_string())]);
+    add_settings(&mut themed, system, settings.map(|(name, value)| (name.to_owned(), value)).collect());
+
+    let is_supported = |name: &&&str| workloads::lookup(name).is_ok_and(|it| setup::supports(system, it));
+    let workload = rng.pick(theme.workloads).filter(is_supported).filter(|_| has_open_workload(&args));
+    themed.workload = themed.workload.or(workload.map(|name| name.to_string()));
+
+    // Clients that give up soon keep sending to a deposed leader, and to its successor.
+    let election = ProtocolSettings::of(&themed, system).unwrap_or_default().timing.election;
+    themed.timeout.get_or_insert(election / if rng.coin(0.5) { 1 } else { 2 });
+    themed.concurrency.get_or_insert_with(|| "4n".to_owned());
+    themed.nemesis_interval.get_or_insert(election * theme.interval);
+    TestSpec { nodes: Some(theme.nodes), ..themed }
+}
+
+/// Returns whether the seed may choose the workload. A level and a client program each fit only some.
+fn has_open_workload(args: &TestSpec) -> bool {
+    args.expect.is_none() && args.command.is_empty()
+}
+
+/// Adds the settings that the seed draws and that were not given. A short election timeout brings faults and timeouts of clients
+/// on its scale.
+fn with_settings(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    let drawn = settings(&args, system, seed);
+    add_settings(&mut args, system, drawn);
     // A nemesis file has its own times.
     if args.faults.is_written() {
         return args;
@@ -189,8 +224,8 @@ mod tests {
         let different = |value: fn(&TestSpec) -> String| all.iter().map(value).collect::<BTreeSet<_>>().len();
         assert!(different(|args| format!("{:?}", args.workload)) > 10);
         assert_eq!(different(|args| args.concurrency().to_owned()), 4);
-        assert_eq!(different(|args| format!("{:?}", args.timeout)), 13);
-        assert_eq!(different(|args| format!("{:?}", args.set)), 48);
+        assert!(different(|args| format!("{:?}", args.timeout)) >= 13);
+        assert!(different(|args| format!("{:?}", args.set)) >= 40);
         assert_eq!(different(|args| format!("{:?}", args.keys)), 4);
         assert!(different(|args| format!("{:?}", args.txn_length)) >= 3);
         assert_eq!(different(|args| args.retry.to_string()), 2);

@@ -182,6 +182,28 @@ fn in_duels_a_deposed_leader_profits_from_a_forgotten_promise() {
 }
 
 #[test]
+fn in_duels_two_leaders_each_remove_a_member() {
+    let faults = "members:shrink:one,packets:primaries:loss=100%,partition:halves@received:vote,\
+                  clock:drift=0.05@received:vote,duels";
+    let exit_code = |bug: &str| {
+        let words = format!(
+            "test raft --on sim --black-box --nodes 4 --workload list --set election_timeout=20ms --timeout 20ms \
+             --nemesis-interval 80ms --time-limit 6s --seed 1 --nemesis {faults} {bug}"
+        );
+        run(&Vec::from_iter(words.split_whitespace()), TempDir::new().unwrap().path()).code
+    };
+    assert_eq!(["--bug change-before-own-commit", ""].map(exit_code), [Some(1), Some(0)]);
+}
+
+#[test]
+fn a_fault_can_wait_for_a_message_that_its_protocol_wraps() {
+    let words =
+        "test viewstamped --on sim --seed 1 --rate 30 --time-limit 3s --nemesis pause@received:prepare-ok";
+    let ended = run(&Vec::from_iter(words.split(' ')), TempDir::new().unwrap().path());
+    assert!(ended.out.contains("VALID under pause"), "{}", ended.transcript());
+}
+
+#[test]
 fn in_a_tour_each_node_leads_in_turn() {
     let store = TempDir::new().unwrap();
     let words =
@@ -259,7 +281,7 @@ fn a_node_that_is_shutting_down_counts_as_one_that_has_lost_its_state() {
     let store = TempDir::new().unwrap();
     let options = "--set election_timeout=30ms --set late_duplicates=200 --on sim --seed 2 --workload consensus --nodes 5 \
         --nemesis-interval 30ms --timeout 60ms --late-answers 3s --snapshot-every 10 --time-limit 6s \
-        --nemesis partition@new-leader,kill:terminate:one,pause,packets:hold=crash,together";
+        --nemesis partition@new-leader,kill:terminate:one,pause,packets:hold=commit,together";
     let ended =
         run(&["test", "viewstamped"].into_iter().chain(options.split(' ')).collect::<Vec<_>>(), store.path());
     assert_eq!(ended.code, Some(0), "{}", ended.transcript());

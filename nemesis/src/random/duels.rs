@@ -59,6 +59,17 @@ impl Duel {
             _ => (begin, self.over),
         }
     }
+
+    /// Returns the steps that ask each of the two leaders for another change of members. Each request is withdrawn at once: otherwise it
+    /// would be repeated to the other leader, and a node that one of them has removed would be stopped.
+    fn rival_changes(&self, request: &Request, is_first: bool, rng: &mut Rng) -> Vec<Step> {
+        let change = |at: Time| {
+            let intent = request.draw(is_first, Duration::ZERO, rng);
+            [Step::inject(at, intent), Step::repair(at, &request.intent.kind)]
+        };
+        // The first one comes when the old leader is cut off.
+        [Time(self.start.0 + 1), self.elected].into_iter().flat_map(change).collect()
+    }
 }
 
 /// Draws duels until `end`, but no further one once there are more than `most` steps. An election should take up to one `interval`.
@@ -84,6 +95,12 @@ pub(super) fn draw_duels(
         let duel = Duel::draw(start, interval, event.is_some(), &mut rng);
         let (mut steps, is_first) = (Vec::new(), number < events.len());
         for request in choose(&schedule.faults, *event, is_first, &mut rng) {
+            if request.intent.effect() == Effect::Members && request.when.is_none() {
+                steps.extend(duel.rival_changes(request, is_first, &mut rng));
+                steps.push(Step::repair(duel.over, &request.intent.kind));
+                continue;
+            }
+
             let (at, until) = duel.times(request);
             let intent = request.draw(is_first, until.since(at), &mut rng);
             let repair = Step::repair(until.max(at + intent.span()), &intent.kind);
@@ -115,7 +132,8 @@ fn choose<'s>(
         let conflicts = |other: &&Request| {
             other.when == request.when && other.intent.description.conflicts_with(request.intent.description)
         };
-        let is_regular = request.when.is_some() || request.intent.effect() == Effect::Network;
+        let is_regular =
+            request.when.is_some() || matches!(request.intent.effect(), Effect::Network | Effect::Members);
         if (takes_all || is_regular || rng.coin(0.7)) && !chosen.iter().any(conflicts) {
             chosen.push(request);
         }
@@ -148,7 +166,11 @@ impl Schedule {
                 .extend([isolation().at(event), Request::from(of_leaders(&CRASH).variant("lost")).at(event)]);
         }
 
-        faults.retain(|request| self.has_any(request.intent.description));
+        // A system that tolerates the kill of only one node tolerates its restart, too.
+        let of_one = |kind| self.faults.contains(&Intent::new(kind).of(Selector::One).into());
+        faults.retain(|Request { intent, .. }| {
+            self.has_any(intent.description) || intent.of == Some(Selector::One) && of_one(intent.description)
+        });
         let order = Order { duels: true, ..Order::default() };
         let duels = Schedule { faults: normalized(faults), order, ..self.clone() };
         (self.has_any(&PACKETS) && self.has_any(&PARTITION)).then_some(duels)

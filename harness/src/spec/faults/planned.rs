@@ -7,11 +7,14 @@ use super::tolerated::{
 };
 use super::{check_leader, registry};
 use crate::spec::TestSpec;
+use crate::spec::themes::Theme;
 use cluster::HarnessError;
 use cluster::internal::FaultSupport;
 use history::internal::{End, Kind, Trigger};
 use history::{FaultKind, Rng};
-use nemesis::internal::{Effect, Intent, Need, Order, Plan, Request, Schedule, Selection, describe};
+use nemesis::internal::{
+    Effect, Intent, Need, NemesisFile, Order, Plan, Request, Schedule, Selection, describe,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -142,6 +145,15 @@ impl FaultPlanner<'_> {
             faults.retain(|fault| obstacle(fault, system, nodes, support).is_none());
             faults
         };
+
+        if let Some(theme) = Theme::of(spec, system) {
+            let list = registry(system).parse_list(&theme.list(system));
+            let list =
+                list.map_err(|error| HarnessError::new("use the theme of this seed", with_hint(&error)))?;
+            let mut schedule = NemesisFile::from(list).schedule(&[], interval);
+            schedule.retain(|fault| fault.check_messages(&support.messages).is_ok());
+            return Ok(Schedule { faults: possible(schedule.faults), ..schedule });
+        }
 
         let schedule = match requested {
             RequestedFaults::Plan(_) => return Ok(Schedule::new(Vec::new(), interval)),
