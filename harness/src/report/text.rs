@@ -31,8 +31,11 @@ pub fn banner(file: &TestFile, auto_reason: Option<&str>, path: &Path) -> String
     let auto_reason = auto_reason.map(|why| format!(" (not on {better}: {why})")).unwrap_or_default();
     let place = file.place.as_ref().map(|place| format!(", in {place}")).unwrap_or_default();
     let interval = file.nemesis_interval_ms;
-    let swarm = format!("swarm: this seed injects {}, about every {interval} ms\n", file.nemesis_list);
-    let swarm = if file.swarm { swarm } else { String::new() };
+    let swarm = match file.nemesis_list.as_str() {
+        _ if !file.swarm => String::new(),
+        "none" => "swarm: this seed injects no faults\n".to_owned(),
+        list => format!("swarm: this seed injects {list}, about every {interval} ms\n"),
+    };
     let names = node_names(file).map(|names| format!("nodes: {names}\n")).unwrap_or_default();
     let counted = |count: u32, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
 
