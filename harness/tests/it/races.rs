@@ -197,10 +197,13 @@ fn in_duels_two_leaders_each_remove_a_member() {
 
 #[test]
 fn a_fault_can_wait_for_a_message_that_its_protocol_wraps() {
-    let words =
-        "test viewstamped --on sim --seed 1 --rate 30 --time-limit 3s --nemesis pause@received:prepare-ok";
-    let ended = run(&Vec::from_iter(words.split(' ')), TempDir::new().unwrap().path());
-    assert!(ended.out.contains("VALID under pause"), "{}", ended.transcript());
+    for (protocol, message) in [("viewstamped", "prepare-ok"), ("paxos", "promise"), ("sharded", "raft")] {
+        let words = format!(
+            "test {protocol} --on sim --seed 1 --rate 30 --time-limit 3s --nemesis pause@received:{message}"
+        );
+        let ended = run(&Vec::from_iter(words.split(' ')), TempDir::new().unwrap().path());
+        assert!(ended.out.contains("VALID under pause"), "{}", ended.transcript());
+    }
 }
 
 #[test]

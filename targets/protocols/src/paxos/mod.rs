@@ -95,6 +95,10 @@ impl Protocol for Paxos {
         detects_retries: true,
     };
 
+    fn message_names() -> &'static [&'static str] {
+        serde_aux::serde_introspection::serde_introspect::<Body>()
+    }
+
     fn boot(
         me: NodeId,
         founders: &[NodeId],

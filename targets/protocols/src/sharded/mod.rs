@@ -131,6 +131,11 @@ impl Protocol for Sharded {
     const RENAMED_MESSAGES: &'static [(&'static str, &'static str)] =
         &[("outcome", "decision"), ("ask", "inquire")];
 
+    // The messages of the groups are printed as `raft`, which is not the name of their variant.
+    fn message_names() -> &'static [&'static str] {
+        &["raft", "prepare", "vote", "decision", "inquire"]
+    }
+
     fn boot(
         me: NodeId,
         founders: &[NodeId],
