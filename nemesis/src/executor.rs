@@ -146,10 +146,11 @@ impl Executor {
         self.steps.iter_mut().for_each(|step| step.at = step.at + by);
     }
 
-    /// Delays the next fault and all later steps until just after `now`, if it is due. The repairs before it stay due.
-    pub fn postpone_faults(&mut self, now: Time) {
+    /// Delays a fault that is due together with the repairs before it, and all later steps, until just after `now`. A real clock
+    /// passes such steps at once, so that nobody could make the fault wait for the recovery from these repairs.
+    pub fn part_fault_from_repairs(&mut self, now: Time) {
         let first = self.steps.iter().position(|step| !step.action.is_repair()).unwrap_or(self.steps.len());
-        if let Some(fault) = self.steps.get(first).filter(|fault| fault.at <= now) {
+        if let Some(fault) = self.steps.get(first).filter(|fault| first > 0 && fault.at <= now) {
             let by = Time(now.0 + 1).since(fault.at);
             self.steps.range_mut(first..).for_each(|step| step.at = step.at + by);
         }

@@ -512,6 +512,10 @@ impl<'r, W: Write> Run<'r, W> {
     /// Postpones a fault that is due while all earlier ones are repaired, until each node has shown its work. The fault might restart
     /// a node that is stuck, and so hide that. It also waits until an orchestrator has brought back all nodes, or it would be skipped.
     fn hold_for_progress(&mut self, executor: &mut Executor, now: Time) {
+        if self.may_postpone && (self.progress.is_some() || self.cluster.orchestration().is_some()) {
+            executor.part_fault_from_repairs(now);
+        }
+
         let is_between_faults = self.may_postpone && self.unrepaired.is_empty();
         let is_due = |step: &&Step| is_between_faults && step.at <= now && !step.action.is_repair();
         let Some(step) = executor.next_step().filter(is_due) else { return };

@@ -73,10 +73,7 @@ impl Pace {
 
     /// Postpones the plan if a step is due and the system has not recovered. Without clients, only a missing leader shows that.
     pub fn hold(&self, executor: &mut Executor, now: Time, is_leaderless: bool) {
-        // A real clock passes a repair and the fault after it at once. That fault has to wait for the recovery from this repair.
-        if executor.next_step().is_some_and(|step| step.action.is_repair()) {
-            executor.postpone_faults(now);
-        }
+        executor.part_fault_from_repairs(now);
 
         let Some((step, changed)) = executor.next_step().filter(|step| step.at <= now).zip(self.changed)
         else {
