@@ -27,6 +27,8 @@ pub struct Reach {
 pub struct Setting<'s> {
     /// The names of the planned faults.
     pub planned: Vec<String>,
+    /// For each fault of the definition, the words that choose its nodes.
+    pub own: BTreeMap<String, String>,
     pub roles: &'s Roles,
     /// Each change of the nodes that report to be leader, with its time.
     pub leaders: &'s [(Time, Vec<NodeId>)],
@@ -43,6 +45,17 @@ fn trigger_of(event: &AwaitedEvent) -> String {
     }
 }
 
+/// Returns a count of zero for each of the `possible` kinds of nodes that a fault is meant for. A definition may aim its own fault at
+/// some of them, and then it is no gap that the fault never met the others.
+fn no_hits(possible: &[&str], words: Option<&String>) -> BTreeMap<String, u64> {
+    let words = words.iter().flat_map(|words| words.split(':'));
+    let named = words.map(|word| if word == "primaries" { "leader" } else { word });
+    let aims: Vec<&str> = named.filter(|word| possible.contains(word)).collect();
+
+    let meant = if aims.is_empty() { possible } else { &aims };
+    meant.iter().map(|name| ((*name).to_owned(), 0)).collect()
+}
+
 impl Reach {
     /// Counts what one run has reached.
     pub fn of(history: &History, setting: &Setting<'_>) -> Reach {
@@ -55,9 +68,9 @@ impl Reach {
         let mut possible: Vec<&str> = roles.iter().map(|(role, _)| role).collect();
         possible.extend(["leader", "follower"].into_iter().filter(|_| has_leader));
         possible.extend(possible.is_empty().then_some("node"));
-        let none: BTreeMap<String, u64> = possible.iter().map(|name| ((*name).to_owned(), 0)).collect();
+        let none = |fault: &str| no_hits(&possible, setting.own.get(fault));
         let mut reach = Reach {
-            faults: setting.planned.iter().map(|name| (name.clone(), none.clone())).collect(),
+            faults: setting.planned.iter().map(|name| (name.clone(), none(name))).collect(),
             ..Reach::default()
         };
         let (mut noticed, mut begun) = (None, Vec::new());
@@ -86,7 +99,8 @@ impl Reach {
                     let met = victims.iter().flat_map(|node| [Some(kind(node)), roles.of(*node)]).flatten();
                     let met: BTreeSet<&str> =
                         met.filter(|name| possible.contains(name)).chain(moment.as_deref()).collect();
-                    let counts = reach.faults.entry(fault.label().to_owned()).or_insert_with(|| none.clone());
+                    let label = fault.label();
+                    let counts = reach.faults.entry(label.to_owned()).or_insert_with(|| none(label));
                     for name in met.into_iter().filter(|_| matches!(**result, Injection::Installed(_))) {
                         *counts.entry(name.to_owned()).or_default() += 1;
                     }
@@ -201,7 +215,10 @@ mod tests {
         let leaders =
             [(Time::ZERO, vec![n1]), (Time::from_millis(1100), vec![]), (Time::from_millis(1500), vec![n2])];
         let setting = Setting {
-            planned: Vec::new(),
+            planned: ["compact", "step-down"].map(str::to_owned).to_vec(),
+            own: [("compact", "one"), ("step-down", "primaries")]
+                .map(|(fault, of)| (fault.to_owned(), of.to_owned()))
+                .into(),
             roles: &Roles::default(),
             leaders: &leaders,
             nodes: 3,
@@ -210,8 +227,8 @@ mod tests {
         let mut reach = Reach::of(&history, &setting);
         reach.add(&reach.clone());
         let rows: Vec<String> = reach.rows().iter().map(|(label, text)| format!("{label}: {text}")).collect();
-        let never =
-            "never: partition of a follower, pause of a follower, pause of a leader, several leaders at once";
+        let never = "never: compact of a follower, compact of a leader, partition of a follower, pause of a follower, \
+             pause of a leader, step-down of a leader, several leaders at once";
         assert_eq!(
             rows,
             [

@@ -319,6 +319,7 @@ impl Assembly {
     pub fn reach(&self, history: &History, faults: &PlannedFaults, observed: &Observations) -> Reach {
         let setting = reach::Setting {
             planned: faults.kinds.iter().map(ToString::to_string).collect(),
+            own: self.system.application().own.faults(),
             roles: &self.system.application().roles,
             leaders: &observed.leaders,
             nodes: self.nodes,
