@@ -30,6 +30,11 @@ impl Description {
         if let Some(description) = Description::of_program(path) {
             return description.map_err(failed);
         }
+        if path.is_dir() {
+            let advice =
+                "Name the TOML file that defines the system. To look at a run, use `tribunal check DIR`.";
+            return Err(failed("it is a directory".to_owned()).advise(advice));
+        }
 
         let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
         let text = history::formats::decode_text(&bytes).map_err(failed)?;
