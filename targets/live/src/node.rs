@@ -487,7 +487,10 @@ impl Node {
         let deadline = Instant::now() + limit;
         let mut problem = "the node was not ready".to_owned();
         while Instant::now() < deadline {
-            if self.state(|state| !state.is(pid) || state.killed) {
+            if self.state(|state| state.is(pid) && state.killed) {
+                return Err("the process was killed before it was ready".to_owned());
+            }
+            if self.state(|state| !state.is(pid)) {
                 return Err(format!("the process exited before it was ready: {}", self.exit_summary()));
             }
             let known = self.hosts.known_addresses(self.id());
