@@ -26,6 +26,8 @@ def count(work: str) -> None:
     def process(record: int) -> tuple[int, int]:
         with open(f"{work}/side-effects", "a") as effects:
             effects.write(f"{record}\n")
+        with open(os.environ["NODE_LOG"], "a") as log:
+            log.write(f"processing record {record}\n")
         time.sleep(0.5)
         return record, 1
 
