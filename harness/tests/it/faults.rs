@@ -5,17 +5,20 @@
 use crate::simulated::each_seed;
 use crate::test_program::{latest_digest, run};
 use checkers::Verdict;
-use cluster::Abilities;
-use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, LinkFault, Phase, Time};
+use cluster::{Abilities, Cluster};
+use history::{AwaitedEvent, Event, Fault, FaultKind, Injection, LinkFault, Phase, ProcessId, Rng, Time};
 use nemesis::{FaultSpec, FaultVariant, Intent, Plan, PlanStep, Selector};
-use protocols::Compaction;
+use protocols::catalog::{self, PROTOCOLS, Visitor};
+use protocols::{Compaction, Options, Protocol};
 use serde_json::Value;
+use sim::Simulation;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
 use tribunal::trial::{Trial, TrialResult};
+use workloads::{Context, GeneratorStep, Settings};
 
 fn fault_specs(list: &str) -> Vec<FaultSpec> {
     let faults = FaultKind::ALL.into_iter().map(|kind| (kind, Ok(()))).collect();
@@ -313,4 +316,39 @@ fn only_messages_of_the_chosen_kind_are_lost() {
     };
     let (votes, entries) = (done_after("vote"), done_after("append"));
     assert!(votes > 1000 && entries < 10, "without votes {votes} calls succeeded, without entries {entries}");
+}
+
+/// Creates five simulated nodes of a protocol.
+struct FiveNodes;
+
+impl Visitor for FiveNodes {
+    type Out = Box<dyn Cluster>;
+
+    fn visit<P: Protocol>(self) -> Self::Out {
+        Box::new(Simulation::<P>::new(5, 0, Options::default(), &Rng::new(1)))
+    }
+}
+
+#[test]
+fn faults_can_name_the_messages_that_a_protocol_sends() {
+    for protocol in PROTOCOLS {
+        let workload = workloads::lookup(Trial::of(protocol.name, 1).workload).unwrap();
+        let mut calls = workload.workload(&Settings::default(), None, Rng::new(1)).unwrap().main;
+        let mut cluster = catalog::visit(protocol.name, FiveNodes).unwrap();
+        cluster.record_messages();
+        cluster.start().unwrap();
+
+        let (nodes, pause) = (cluster.nodes(), Duration::from_millis(100));
+        for (process, node) in (0..30).map(ProcessId).zip(nodes.iter().cycle()) {
+            let context = Context { now: cluster.now(), free: &[process], workers: 1, nodes: &nodes };
+            if let GeneratorStep::Call { call, .. } = calls.next(&context) {
+                cluster.invoke(process, *node, call, pause).unwrap();
+            }
+            while cluster.next(context.now + pause).unwrap().is_some() {}
+        }
+
+        let sent: BTreeSet<_> = cluster.take_messages().into_iter().map(|message| message.kind).collect();
+        let named: BTreeSet<_> = cluster.abilities().messages.into_iter().collect();
+        assert!(!sent.is_empty() && sent.is_subset(&named), "{}: {sent:?}, {named:?}", protocol.name);
+    }
 }

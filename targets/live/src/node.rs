@@ -487,7 +487,8 @@ impl Node {
         let deadline = Instant::now() + limit;
         let mut problem = "the node was not ready".to_owned();
         while Instant::now() < deadline {
-            if self.state(|state| state.is(pid) && state.killed) {
+            // Another process can only have replaced it after a kill.
+            if self.state(|state| state.process.is_some() && (state.killed || !state.is(pid))) {
                 return Err("the process was killed before it was ready".to_owned());
             }
             if self.state(|state| !state.is(pid)) {
