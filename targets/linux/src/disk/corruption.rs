@@ -4,7 +4,7 @@ use super::error::DiskError;
 use history::Rng;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, lchown, symlink};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, lchown, symlink};
 use std::path::Path;
 
 /// Which bit of a file was flipped, to simulate a disk that damages data.
@@ -100,13 +100,25 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
             symlink(fs::read_link(&source)?, &target)?;
             copy_owner_and_permissions(&original, &target)?;
         } else if original.is_file() {
-            fs::copy(&source, &target)?;
+            copy_file(&source, &target)?;
             copy_owner_and_permissions(&original, &target)?;
             File::open(&target)?.sync_all()?;
         }
         // Sockets and pipes have no content; the program that uses them creates them again.
     }
     File::open(to)?.sync_all()
+}
+
+/// Copies a file, also on the thread of a simulation, whose timer interrupts system calls. [`fs::copy`] would give up then.
+fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+    let mut source = File::open(from)?;
+    let mut target = File::options().write(true).create_new(true).mode(0o600).open(to)?;
+    loop {
+        match io::copy(&mut source, &mut target) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result.map(drop),
+        }
+    }
 }
 
 /// Gives a copy the owner, the group and the permissions of the original. A program that runs as another user could not
