@@ -2,6 +2,7 @@
 
 import collections
 import http.client
+import os
 import sys
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -12,8 +13,8 @@ charges = collections.Counter()
 
 
 def log(*words):
-    sys.stdout.write(" ".join(map(str, words)) + "\n")
-    sys.stdout.flush()
+    # Threads that share sys.stdout can lose lines.
+    os.write(1, (" ".join(map(str, words)) + "\n").encode())
 
 
 def call(method, path, connection=None):
