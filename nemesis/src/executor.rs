@@ -147,7 +147,7 @@ impl Executor {
     }
 
     /// Delays a fault that is due together with the repairs before it, and all later steps, until just after `now`. A real clock
-    /// passes such steps at once, so that nobody could make the fault wait for the recovery from these repairs.
+    /// passes such steps at once, and the fault could then not wait for the recovery from these repairs.
     pub fn part_fault_from_repairs(&mut self, now: Time) {
         let first = self.steps.iter().position(|step| !step.action.is_repair()).unwrap_or(self.steps.len());
         if let Some(fault) = self.steps.get(first).filter(|fault| first > 0 && fault.at <= now) {

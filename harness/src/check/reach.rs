@@ -46,9 +46,14 @@ fn trigger_of(event: &AwaitedEvent) -> String {
 }
 
 /// Returns a count of zero for each of the `possible` kinds of nodes that a fault is meant for. A definition may aim its own fault at
-/// some of them, and then it is no gap that the fault never met the others.
+/// some of them, or at single nodes such as `n1`. Then it is no gap that the fault never met the others.
 fn no_hits(possible: &[&str], words: Option<&String>) -> BTreeMap<String, u64> {
-    let words = words.iter().flat_map(|words| words.split(':'));
+    let words = words.iter().flat_map(|words| words.split([':', '+']));
+    let is_node = |word: &str| word.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok());
+    if words.clone().any(is_node) {
+        return BTreeMap::new();
+    }
+
     let named = words.map(|word| if word == "primaries" { "leader" } else { word });
     let aims: Vec<&str> = named.filter(|word| possible.contains(word)).collect();
 
@@ -215,8 +220,8 @@ mod tests {
         let leaders =
             [(Time::ZERO, vec![n1]), (Time::from_millis(1100), vec![]), (Time::from_millis(1500), vec![n2])];
         let setting = Setting {
-            planned: ["compact", "step-down"].map(str::to_owned).to_vec(),
-            own: [("compact", "one"), ("step-down", "primaries")]
+            planned: ["compact", "step-down", "vacuum"].map(str::to_owned).to_vec(),
+            own: [("compact", "one"), ("step-down", "primaries"), ("vacuum", "n1")]
                 .map(|(fault, of)| (fault.to_owned(), of.to_owned()))
                 .into(),
             roles: &Roles::default(),
