@@ -51,6 +51,8 @@ pub struct Nats {
     /// The password of the user; without a user, the token of the server.
     #[serde(deserialize_with = "typed::optional_text")]
     pub password: Option<String>,
+    /// Gives each element a `Nats-Msg-Id`, so that the stream stores it only once, however often it arrives.
+    pub message_ids: bool,
 }
 
 impl Driver for Nats {
@@ -109,6 +111,8 @@ struct Connection {
     requests: u64,
     /// Whether a read failed, so that the rest of its messages may still arrive.
     is_broken: bool,
+    /// See [`Nats::message_ids`].
+    message_ids: bool,
 }
 
 /// A message from the server.
@@ -147,11 +151,15 @@ impl Client for Connection {
 }
 
 impl Connection {
+    fn new(stream: TcpStream, message_ids: bool) -> Connection {
+        let (stream, inbox) = (BufReader::new(stream), new_inbox());
+        Connection { stream, inbox, requests: 0, is_broken: false, message_ids }
+    }
+
     async fn open(login: &Nats, endpoint: &ClientEndpoint) -> io::Result<Connection> {
         let stream = TcpStream::connect(endpoint.address).await?;
         stream.set_nodelay(true)?;
-        let stream = BufReader::new(stream);
-        let mut connection = Connection { stream, inbox: new_inbox(), requests: 0, is_broken: false };
+        let mut connection = Connection::new(stream, login.message_ids);
         let mut options =
             json!({"verbose": false, "pedantic": false, "headers": true, "no_responders": true});
         let secret = if login.user.is_some() { "pass" } else { "auth_token" };
@@ -166,7 +174,9 @@ impl Connection {
     }
 
     async fn add(&mut self, key: Key, value: Value) -> io::Result<Outcome> {
-        let stored = self.request(&format!("set.{}", key.0), value.0.to_string().as_bytes()).await?;
+        let id = self.message_ids.then(|| format!("{}.{}", key.0, value.0));
+        self.publish(&format!("set.{}", key.0), id.as_deref(), value.0.to_string().as_bytes()).await?;
+        let stored = self.response().await?;
         if stored.status == Some(503) {
             return Ok(Outcome::Fail(FailReason::Other("no node accepts messages".to_owned())));
         }
@@ -246,13 +256,15 @@ impl Connection {
 
     /// Publishes a message and returns the first response.
     async fn request(&mut self, subject: &str, payload: &[u8]) -> io::Result<Message> {
+        self.publish(subject, None, payload).await?;
+        self.response().await
+    }
+
+    /// Publishes a message as the next request.
+    async fn publish(&mut self, subject: &str, id: Option<&str>, payload: &[u8]) -> io::Result<()> {
         self.requests += 1;
         let inbox = format!("{}.{}", self.inbox, self.requests);
-        let mut request = format!("PUB {subject} {inbox} {}\r\n", payload.len()).into_bytes();
-        request.extend_from_slice(payload);
-        request.extend_from_slice(b"\r\n");
-        self.stream.write_all(&request).await?;
-        self.response().await
+        self.stream.write_all(&publication(subject, &inbox, id, payload)).await
     }
 
     /// Reads the next message of the response to the last request.
@@ -307,6 +319,18 @@ impl Connection {
     }
 }
 
+/// Returns the bytes that publish a message, with this `Nats-Msg-Id`.
+fn publication(subject: &str, inbox: &str, id: Option<&str>, payload: &[u8]) -> Vec<u8> {
+    let length = payload.len();
+    let head = match id.map(|id| format!("NATS/1.0\r\nNats-Msg-Id: {id}\r\n\r\n")) {
+        Some(headers) => {
+            format!("HPUB {subject} {inbox} {} {}\r\n{headers}", headers.len(), headers.len() + length)
+        }
+        None => format!("PUB {subject} {inbox} {length}\r\n"),
+    };
+    [head.as_bytes(), payload, b"\r\n"].concat()
+}
+
 fn unexpected(line: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("unexpected response {:?}", excerpt(line)))
 }
@@ -342,9 +366,7 @@ mod tests {
         let (mut server, _) = listener.accept().await.unwrap();
         server.write_all(output).await.unwrap();
         drop(server);
-        let (stream, inbox) = (BufReader::new(client), "_INBOX.a".to_owned());
-        let mut connection = Connection { stream, inbox, requests: 0, is_broken: false };
-        connection.next().await
+        Connection::new(client, false).next().await
     }
 
     #[tokio::test]
@@ -355,6 +377,15 @@ mod tests {
         let message = read(b"HMSG _INBOX.a.1 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n").await.unwrap();
         assert_eq!((message.status, message.payload.len()), (Some(503), 0));
         assert!(message.json().unwrap_err().to_string().contains("503"));
+    }
+
+    #[test]
+    fn the_id_of_a_message_is_a_header_that_counts_towards_its_length() {
+        assert_eq!(publication("set.1", "a", None, b"23"), b"PUB set.1 a 2\r\n23\r\n");
+        assert_eq!(
+            publication("set.1", "a", Some("1.23"), b"23"),
+            b"HPUB set.1 a 31 33\r\nNATS/1.0\r\nNats-Msg-Id: 1.23\r\n\r\n23\r\n"
+        );
     }
 
     #[test]
