@@ -146,10 +146,29 @@ impl TestSpec {
 
 fn read(path: &Path) -> Result<String, HarnessError> {
     let failed = |why: String| HarnessError::new(format!("read {}", path.display()), why);
+    if path.is_dir() {
+        let advice = format!("Name the file itself. The faults of a stored run are in its {PLAN_FILE}.");
+        return Err(failed("it is a directory".to_owned()).advise(advice));
+    }
+
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FAULT_BYTES + 1).read_to_end(&mut bytes));
     if read.map_err(|error| failed(error.to_string()))? as u64 > MAX_FAULT_BYTES {
         return Err(failed(format!("it is larger than {} MiB", MAX_FAULT_BYTES >> 20)));
     }
     decode_text(&bytes).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_in_place_of_faults_is_refused_with_the_name_of_the_file_in_it() {
+        let run = tempfile::tempdir().unwrap();
+        for read in [Faults::read_plan, Faults::read_file] {
+            let error = read(run.path()).unwrap_err().to_string();
+            assert!(error.contains("it is a directory") && error.contains("plan.json"), "{error}");
+        }
+    }
 }
