@@ -14,6 +14,7 @@ use std::future::Future;
 use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The driver for clients in any language: it runs a program of the user for each client.
@@ -23,13 +24,16 @@ pub struct ClientProgram {
     tribunal: PathBuf,
     run: RunFacts,
     pools: Arc<Mutex<BTreeMap<NodeId, Arc<Pool>>>>,
+    /// The number of clients of the run, which may all turn to one node. It has no limit until they are started.
+    all_clients: Arc<AtomicUsize>,
 }
 
 impl ClientProgram {
     /// Creates the driver. `command` is the program and the arguments that start a client; they may contain variables.
     /// `tribunal` is the path of this program, which makes sure that the client programs end with it.
     pub fn new(command: Vec<String>, tribunal: PathBuf) -> ClientProgram {
-        ClientProgram { command, tribunal, run: RunFacts::default(), pools: Arc::default() }
+        let all_clients = Arc::new(AtomicUsize::new(usize::MAX));
+        ClientProgram { command, tribunal, run: RunFacts::default(), pools: Arc::default(), all_clients }
     }
 
     /// Passes these facts to each program in its setup.
@@ -49,9 +53,10 @@ impl ClientProgram {
 
     fn start(&self, endpoint: &ClientEndpoint) -> BoxFuture<io::Result<Program>> {
         let (driver, endpoint) = (self.clone(), endpoint.clone());
-        Box::pin(
-            async move { Program::start(&driver.command, &driver.tribunal, &endpoint, &driver.run).await },
-        )
+        let enrolment = self.pool(endpoint.node).enrol();
+        Box::pin(async move {
+            Program::start(&driver.command, &driver.tribunal, &endpoint, &driver.run, enrolment).await
+        })
     }
 }
 
@@ -82,6 +87,9 @@ impl Driver for ClientProgram {
     fn start_clients(&self, nodes: Vec<(ClientEndpoint, usize)>) -> BoxFuture<()> {
         let driver = self.clone();
         Box::pin(async move {
+            if !nodes.is_empty() {
+                driver.all_clients.store(nodes.iter().map(|(_, clients)| clients).sum(), Ordering::Relaxed);
+            }
             for (endpoint, clients) in &nodes {
                 driver.pool(endpoint.node).fill(*clients, || driver.start(endpoint));
             }
@@ -113,9 +121,10 @@ impl Client for Connection {
         let call = call.clone();
         Box::pin(async move {
             let Connection { driver, pool, endpoint, program } = self;
+            let all_clients = driver.all_clients.load(Ordering::Relaxed);
             let program = match program {
                 Some(program) => program,
-                None => match pool.take(|| driver.start(endpoint)).await {
+                None => match pool.take(all_clients, || driver.start(endpoint)).await {
                     Ok(taken) => program.insert(taken),
                     Err(error) => return Outcome::Fail(FailReason::Other(error.to_string())),
                 },
@@ -139,7 +148,7 @@ mod tests {
     use super::*;
     use history::{Key, Value};
     use std::fs;
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
     use tempfile::TempDir;
     use tokio::time::timeout;
 
@@ -252,6 +261,26 @@ mod tests {
         drop(client);
         script.create("go");
         assert_eq!(script.call(&WRITE).await, "ok");
+    }
+
+    #[tokio::test]
+    async fn programs_for_a_node_that_does_not_answer_start_one_by_one_with_pauses() {
+        let script = Script::new("sleep 0.1", ":");
+        script.driver.start_clients(vec![(script.endpoint.clone(), 3)]).await;
+
+        // As with `--late-answers`, the clients keep their programs after the timeout.
+        let (mut overdue, begin) = (Vec::new(), Instant::now());
+        while script.starts() < 6 {
+            let mut clients = [script.connect().await, script.connect().await];
+            let [first, second] = &mut clients;
+            let calls = async { tokio::join!(first.call(ID, &WRITE), second.call(ID, &WRITE)) };
+            assert!(timeout(Duration::from_millis(10), calls).await.is_err());
+            overdue.extend(clients);
+            assert!(begin.elapsed() < Duration::from_secs(60), "no further program starts");
+        }
+
+        // Two starts of 100 ms, each with its pause, lie before the third.
+        assert!(begin.elapsed() >= Duration::from_millis(800), "{:?}", begin.elapsed());
     }
 
     #[tokio::test]

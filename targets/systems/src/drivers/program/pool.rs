@@ -2,21 +2,33 @@
 //!
 //! A client ends with its first unknown outcome, but its program may take seconds to start. So programs belong to the node, and
 //! the next client takes one over.
+//!
+//! While a node does not answer, each timeout asks for a further program. Starting them all would overload the machine, which
+//! causes more timeouts. So once a node has a program for every client of the run, further ones start one by one, with pauses.
 
 use super::process::{Program, State};
 use std::collections::VecDeque;
 use std::future::{Future, pending};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
+use tokio::time::{Instant, timeout_at};
+
+/// The pause after the start of a further program is this many times as long as that start.
+const PAUSE_FACTOR: u32 = 3;
+/// The longest such pause. A start that takes long has probably waited for its node.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// The client programs of one node that are starting, idle, or busy with an operation that has timed out.
 #[derive(Default)]
 pub struct Pool {
     programs: Mutex<Programs>,
     changed: Notify,
+    /// Each program of the node holds a clone, also while it starts and while a client uses it.
+    census: Arc<()>,
 }
 
 #[derive(Default)]
@@ -30,6 +42,8 @@ struct Programs {
     waiting: usize,
     /// The number of clients that the node is meant to have.
     clients: usize,
+    /// The end of the pause after the last start.
+    paused_until: Option<Instant>,
     /// Why the last start has failed, until a client has reported it.
     error: Option<io::Error>,
     /// Whether the run has ended.
@@ -70,13 +84,20 @@ impl Pool {
         self.lock().is_closed
     }
 
+    /// Returns what a new program of the node must hold as long as it exists, so that it is counted.
+    pub fn enrol(&self) -> Arc<()> {
+        Arc::clone(&self.census)
+    }
+
     /// Starts a program in the background, which goes on if no client waits for it any more.
     fn start(self: &Arc<Self>, start: impl Future<Output = io::Result<Program>> + Send + 'static) {
         let pool = Arc::clone(self);
         tokio::spawn(async move {
+            let begin = Instant::now();
             let started = start.await;
             let mut programs = pool.lock();
             programs.starting -= 1;
+            programs.paused_until = Some(Instant::now() + MAX_PAUSE.min(begin.elapsed() * PAUSE_FACTOR));
             match started {
                 Ok(program) => programs.idle.push(program),
                 Err(error) => programs.error = Some(error).filter(|_| programs.waiting > 0),
@@ -109,11 +130,12 @@ impl Pool {
         }
     }
 
-    /// Takes the first program that is or becomes idle. Starts one unless enough are starting.
+    /// Takes the first program that is or becomes idle. Starts one unless enough are starting. `all_clients` is the number of
+    /// clients of the run.
     ///
     /// # Errors
     /// If a program does not start.
-    pub async fn take<F>(self: &Arc<Self>, start: impl Fn() -> F) -> io::Result<Program>
+    pub async fn take<F>(self: &Arc<Self>, all_clients: usize, start: impl Fn() -> F) -> io::Result<Program>
     where
         F: Future<Output = io::Result<Program>> + Send + 'static,
     {
@@ -121,7 +143,7 @@ impl Pool {
         let _waiting = OnDrop(Arc::clone(self), |programs| programs.waiting -= 1);
         loop {
             let changed = self.changed.notified();
-            let is_needed = {
+            let (is_needed, pause) = {
                 let mut programs = self.lock();
                 if let Some(program) = programs.idle.pop() {
                     programs.error = None;
@@ -130,14 +152,22 @@ impl Pool {
                 if let Some(error) = programs.error.take() {
                     return Err(error);
                 }
-                let is_needed = programs.starting < programs.waiting;
+
+                let is_further = Arc::strong_count(&self.census) > all_clients;
+                let pause = programs.paused_until.filter(|end| is_further && *end > Instant::now());
+                let at_once = if is_further { usize::from(pause.is_none()) } else { programs.waiting };
+                let is_needed = programs.starting < at_once;
                 programs.starting += usize::from(is_needed);
-                is_needed
+                (is_needed, pause)
             };
             if is_needed {
                 self.start(start());
             }
-            changed.await;
+
+            match pause {
+                Some(end) => drop(timeout_at(end, changed).await),
+                None => changed.await,
+            }
         }
     }
 

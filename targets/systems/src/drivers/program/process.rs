@@ -39,6 +39,8 @@ pub struct Program {
     unknown_since: Option<Instant>,
     /// The variables of the node when the program last had a success. Each start of the node has its own.
     node: Arc<Variables>,
+    /// Counts it among the programs of its node.
+    _enrolment: Arc<()>,
 }
 
 /// What a program can do next.
@@ -59,6 +61,7 @@ impl Program {
         tribunal: &Path,
         endpoint: &ClientEndpoint,
         run: &RunFacts,
+        enrolment: Arc<()>,
     ) -> io::Result<Program> {
         let variables = &endpoint.variables;
         let command = variables.render_all(command).map_err(io::Error::other)?;
@@ -87,6 +90,7 @@ impl Program {
             has_locked: false,
             unknown_since: None,
             node: Arc::clone(variables),
+            _enrolment: enrolment,
         };
         let nodes: Vec<&String> = variables.nodes.iter().map(|node| &node.name).collect();
         let addresses: BTreeMap<_, _> = variables.nodes.iter().map(|node| (&node.name, node.ip)).collect();
