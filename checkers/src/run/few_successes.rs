@@ -6,7 +6,7 @@
 use super::coverage::commonest_failure;
 use super::quiet_failures::is_unanswered;
 use history::internal::CallName;
-use history::{History, Op};
+use history::{History, Op, Outcome};
 use std::collections::BTreeMap;
 
 /// A kind with fewer successes than this was hardly tested, if they are less than a twentieth of its operations.
@@ -14,32 +14,50 @@ const FEW: usize = 20;
 /// A kind with this many successes was tested, however many operations were lost.
 const MANY: usize = 200;
 
-#[derive(Default)]
-struct Count {
+/// How the operations of one kind have ended.
+#[doc(hidden)]
+#[derive(Debug, Default, Clone, Copy)]
+pub struct OutcomeCount {
     all: usize,
     ok: usize,
     /// The operations that the system has executed or rejected.
     answered: usize,
 }
 
+impl OutcomeCount {
+    /// Counts one more operation.
+    pub fn count(&mut self, outcome: &Outcome) {
+        self.all += 1;
+        self.ok += usize::from(outcome.is_ok());
+        self.answered += usize::from(!outcome.is_unknown() && !is_unanswered(outcome));
+    }
+
+    /// Returns whether one has succeeded.
+    pub fn has_success(self) -> bool {
+        self.ok > 0
+    }
+
+    /// Returns whether the system has answered too few of them for a valid verdict.
+    pub fn is_hardly_answered(self) -> bool {
+        self.answered < FEW && 20 * self.answered < self.all
+    }
+}
+
 /// Returns why a valid verdict would mean little, if a kind of operation succeeded, but hardly ever.
 #[doc(hidden)]
 pub fn hardly_succeeded(history: &History) -> Option<String> {
-    let mut counts: BTreeMap<CallName, Count> = BTreeMap::new();
+    let mut counts: BTreeMap<CallName, OutcomeCount> = BTreeMap::new();
     for Op { call, outcome, .. } in history.ops() {
-        let count = counts.entry(CallName::of(call)).or_default();
-        count.all += 1;
-        count.ok += usize::from(outcome.is_ok());
-        count.answered += usize::from(!outcome.is_unknown() && !is_unanswered(outcome));
+        counts.entry(CallName::of(call)).or_default().count(outcome);
     }
 
-    let (kind, Count { all, ok, .. }) = counts.into_iter().find(|(name, count)| {
-        let Count { all, ok, answered } = *count;
+    let (kind, OutcomeCount { all, ok, .. }) = counts.into_iter().find(|(name, count)| {
+        let OutcomeCount { all, ok, answered } = *count;
         // Built-in workloads provoke rejections, as of a compare-and-set, and their checkers learn from these too.
         let is_rare = if matches!(name, CallName::Own(_)) {
             (ok < FEW && 20 * ok < all) || (ok < MANY && 10 * answered < all)
         } else {
-            answered < FEW && 20 * answered < all
+            count.is_hardly_answered()
         };
         ok > 0 && is_rare
     })?;
@@ -82,6 +100,8 @@ mod tests {
         );
         assert!(reason(&buy, 50, 550, &lost).is_some());
         assert!(reason(&read, 12, 600, &lost).is_some());
+        let unsent = Outcome::Fail(FailReason::Other(history::internal::PROGRAM_IS_STARTING.into()));
+        assert!(reason(&read, 12, 600, &unsent).is_some());
 
         assert_eq!(reason(&buy, 32, 3000, &sold), None, "all seats are sold");
         assert_eq!(reason(&buy, 3, 5, &lost), None, "a rare operation");

@@ -51,11 +51,12 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
 }
 
 pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
-    matches!(
-        outcome,
+    match outcome {
         Outcome::Unknown(UnknownReason::Timeout | UnknownReason::Disconnected)
-            | Outcome::Fail(FailReason::Unreachable | FailReason::Stopping)
-    )
+        | Outcome::Fail(FailReason::Unreachable | FailReason::Stopping) => true,
+        Outcome::Fail(FailReason::Other(why)) => why == history::internal::PROGRAM_IS_STARTING,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

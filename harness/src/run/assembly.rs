@@ -5,8 +5,8 @@ use super::branch_points::BranchPoints;
 use super::by_hand::ByHand;
 use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
-use crate::backends::Deployed;
 use crate::backends::nodes::maelstrom_programs;
+use crate::backends::{Deployed, Disks};
 use crate::check::analyze::{self, CheckSpec};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
@@ -262,8 +262,9 @@ impl Assembly {
             plan: faults.plan.clone(),
             run_directory: directory.cloned(),
         });
-        let extend =
-            |schedule| Extension::new(schedule, self.system.reports_leader(), rng.split("extension"));
+        let (on, reports_leader) = (spec.on.properties(), self.system.reports_leader());
+        let has_servers = !on.is_simulated || on.disks == Disks::Traced;
+        let extend = |schedule| Extension::new(schedule, reports_leader, has_servers, rng.split("extension"));
         let mut extension = faults.extensible.clone().map(extend);
 
         let run =

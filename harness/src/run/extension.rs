@@ -20,14 +20,16 @@ pub struct Extension {
     reports_leader: bool,
     rng: Rng,
     rounds: usize,
+    /// Whether the verdict would be unknown if a kind of operation were hardly ever answered.
+    pub needs_answers: bool,
     /// The steps that were added to the plan.
     pub steps: Vec<Step>,
 }
 
 impl Extension {
     /// Prepares the extension of a run whose plan was drawn from `schedule`.
-    pub fn new(schedule: Schedule, reports_leader: bool, rng: Rng) -> Extension {
-        Extension { schedule, reports_leader, rng, rounds: 0, steps: Vec::new() }
+    pub fn new(schedule: Schedule, reports_leader: bool, needs_answers: bool, rng: Rng) -> Extension {
+        Extension { schedule, reports_leader, rng, rounds: 0, needs_answers, steps: Vec::new() }
     }
 
     /// Returns whether another round should follow. `installed` has the kinds of faults that took effect, and `is_starved` is whether

@@ -13,6 +13,7 @@ use crate::run::extension::Extension;
 use crate::run::late_calls::LateCalls;
 use crate::run::pace::Pace;
 use crate::store::observations::Observer;
+use checkers::coverage::OutcomeCount;
 use cluster::internal::Reported;
 use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::internal::{Fact, Fault, Kind};
@@ -114,8 +115,8 @@ pub struct Run<'r, W: Write> {
     may_postpone: bool,
     late: LateCalls,
     pace: Option<Pace>,
-    /// For each kind of call that has completed, whether one has succeeded.
-    succeeded: BTreeMap<CallKind, bool>,
+    /// How the calls of each kind have ended.
+    outcomes: BTreeMap<CallKind, OutcomeCount>,
     /// The faults that the cluster has skipped since the plan was last followed.
     skipped: Vec<Fault>,
     /// The nodes that had a disk fault. They may exit because of it even after its repair.
@@ -197,7 +198,7 @@ impl<'r, W: Write> Run<'r, W> {
             observer: None,
             branch_points: None,
             extension: None,
-            succeeded: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             skipped: Vec::new(),
             faulty_disks: BTreeSet::new(),
             is_healed: false,
@@ -384,7 +385,7 @@ impl<'r, W: Write> Run<'r, W> {
     ) -> Result<(), HarnessError> {
         while self.goes_on(Phase::Main)
             && !self.has_lost_node
-            && extension.is_needed(&self.installed, self.is_starved())
+            && extension.is_needed(&self.installed, self.is_starved(extension))
         {
             executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
             executor.append(extension.repairs(self.plan_time(executor)));
@@ -399,7 +400,7 @@ impl<'r, W: Write> Run<'r, W> {
             }
 
             // The result of the last fault may have arrived meanwhile.
-            if extension.is_needed(&self.installed, self.is_starved()) {
+            if extension.is_needed(&self.installed, self.is_starved(extension)) {
                 let (plan, duration) = extension.faults(self.plan_time(executor), &self.installed);
                 executor.append(plan);
                 self.run_phase(Phase::Main, Some(executor), self.cluster.now() + duration)?;
@@ -414,10 +415,13 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     /// Returns whether too few operations have succeeded for a valid verdict. Without faults, more time would not change that.
-    fn is_starved(&self) -> bool {
+    fn is_starved(&self, extension: &Extension) -> bool {
         let has_few = self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
             && self.workload.name != workloads::own::NONE;
-        !self.tally.faults.is_empty() && (has_few || self.succeeded.values().any(|succeeded| !succeeded))
+        let is_untested = |count: &OutcomeCount| {
+            !count.has_success() || extension.needs_answers && count.is_hardly_answered()
+        };
+        !self.tally.faults.is_empty() && (has_few || self.outcomes.values().any(is_untested))
     }
 
     fn is_leaderless(&self) -> bool {
@@ -716,7 +720,7 @@ impl<'r, W: Write> Run<'r, W> {
     fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
         let late = self.late.complete(process);
         let kind = late.map_or_else(|| self.free_worker(process, &outcome), Ok)?;
-        *self.succeeded.entry(kind).or_default() |= outcome.is_ok();
+        self.outcomes.entry(kind).or_default().count(&outcome);
         let event = Event::Complete { process, outcome };
         if late.is_none() {
             return self.record(event);

@@ -70,6 +70,15 @@ fn a_run_is_not_extended_for_a_fault_after_a_node_has_failed() {
 
 #[test]
 #[ignore = "real: needs Redis and namespaces"]
+fn a_run_is_extended_if_its_faults_have_left_hardly_an_answer() {
+    // Thirty operations succeed before the kill, and the other 1,500 of the time limit find no node.
+    let line = "test redis --on sim --set scenario=durable --nodes 1 --workload register --rate 100 --time-limit 15s --seed 1 \
+                --nemesis kill:lasting=30s --nemesis-interval 600ms";
+    assert!(Project::votes("").expect(0, line).out.contains("VALID under kill"));
+}
+
+#[test]
+#[ignore = "real: needs Redis and namespaces"]
 fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up() {
     let project = Project::votes("");
     for (scenario, shown) in [("durable", "crash"), ("replica", "same state after the repairs: 3")] {

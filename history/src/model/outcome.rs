@@ -69,6 +69,9 @@ pub enum MopResult {
     Messages(Vec<(Key, u64, Value)>),
 }
 
+/// The text of [`FailReason::Other`] for a call that was not sent, because no client program was ready for it in time.
+pub const PROGRAM_IS_STARTING: &str = "the client program is still starting";
+
 /// The reason why a call certainly had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -7,6 +7,7 @@ mod fault;
 mod traffic;
 mod trigger;
 
+pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;
 pub use evidence::{Evidence, Fact, FaultResult};

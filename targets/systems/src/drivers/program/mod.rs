@@ -134,7 +134,7 @@ impl Client for Connection {
     }
 
     fn why_unsent(&self) -> Option<String> {
-        self.program.is_none().then(|| "the client program is still starting".to_owned())
+        self.program.is_none().then(|| history::internal::PROGRAM_IS_STARTING.to_owned())
     }
 
     fn is_usable(&self) -> bool {
