@@ -2,7 +2,7 @@
 //!
 //! A system that does not serve its clients can hardly show an anomaly to them, so a valid verdict would mean little.
 
-use crate::run::faults::fault_spans;
+use crate::run::faults::{fault_requests, fault_spans};
 use history::{Event, FailReason, Fault, FileCorruption, History, Op, Outcome, Phase, Time, UnknownReason};
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
             let end = if is_rot { Time::NEVER } else { span.effects_end(history) + RECOVERY };
             (entries[span.requested_at].time, end)
         })
+        .chain(starts(history))
         .collect();
     faults.sort_unstable();
     // The latest end of all faults up to each one, so that a search by time is enough.
@@ -48,6 +49,14 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
     }
     (quiet >= MIN_OPERATIONS && 2 * unanswered > quiet)
         .then(|| format!("{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"))
+}
+
+/// Returns when nodes were starting, with the time to recover. A repair does not wait for a node whose start has already begun.
+fn starts(history: &History) -> impl Iterator<Item = (Time, Time)> {
+    let time = |event: usize| history.entries()[event].time;
+    let starts = fault_requests(history).into_iter().filter(|it| matches!(it.fault, Fault::Start { .. }));
+    starts
+        .map(move |it| (time(it.requested_at), it.result.map_or(Time::NEVER, |(at, _)| time(at) + RECOVERY)))
 }
 
 pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
@@ -94,6 +103,38 @@ mod tests {
             push(number * 1000 + 500, Event::Complete { process, outcome });
         }
         history
+    }
+
+    #[test]
+    fn a_node_that_is_still_starting_after_the_repair_explains_unanswered_operations() {
+        let reason = |ready_ms| {
+            let nodes = vec![NodeId(1)];
+            let (kill, start) = (Fault::Kill { nodes: nodes.clone() }, Fault::Start { nodes });
+            let repair = Fault::Repair { kind: kill.kind() };
+            let mut events = vec![(0, Event::Phase(Phase::Main))];
+            for (fault, requested, reported) in [(kill, 1, 2), (start, 3, ready_ms), (repair, 4, 5)] {
+                let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
+                events.push((requested, Event::Inject(Box::new(fault.clone()))));
+                events.push((reported, Event::Injected { fault: Box::new(fault), result }));
+            }
+            for number in 0..30 {
+                let (process, at) = (ProcessId(number), 10_000 + 100 * u64::from(number));
+                events
+                    .push((at, Event::Invoke { process, node: NodeId(1), call: Call::Read { key: Key(0) } }));
+                events
+                    .push((at, Event::Complete { process, outcome: Outcome::Fail(FailReason::Unreachable) }));
+            }
+
+            events.sort_by_key(|(millis, _)| *millis);
+            let mut history = History::new();
+            for (millis, event) in events {
+                history.push(Time::from_millis(millis), event).unwrap();
+            }
+            unknown_reason(&history)
+        };
+
+        assert_eq!(reason(14_000), None);
+        assert!(reason(1_000).is_some_and(|why| why.starts_with("30 of 30")));
     }
 
     #[test]
