@@ -27,7 +27,7 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
             let end = if is_rot { Time::NEVER } else { span.effects_end(history) + RECOVERY };
             (entries[span.requested_at].time, end)
         })
-        .chain(starts(history))
+        .chain(in_progress(history))
         .collect();
     faults.sort_unstable();
     // The latest end of all faults up to each one, so that a search by time is enough.
@@ -51,12 +51,13 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
         .then(|| format!("{unanswered} of {quiet} operations had no answer although no fault was active (raise --timeout or lower --rate)"))
 }
 
-/// Returns when nodes were starting, with the time to recover. A repair does not wait for a node whose start has already begun.
-fn starts(history: &History) -> impl Iterator<Item = (Time, Time)> {
+/// Returns when requests were in progress, with the time to recover. A repair reports at once that no node is down if an earlier
+/// start or repair is still waiting for that node.
+fn in_progress(history: &History) -> impl Iterator<Item = (Time, Time)> {
     let time = |event: usize| history.entries()[event].time;
-    let starts = fault_requests(history).into_iter().filter(|it| matches!(it.fault, Fault::Start { .. }));
-    starts
-        .map(move |it| (time(it.requested_at), it.result.map_or(Time::NEVER, |(at, _)| time(at) + RECOVERY)))
+    fault_requests(history).into_iter().filter(|request| !request.is_skipped()).map(move |request| {
+        (time(request.requested_at), request.result.map_or(Time::NEVER, |(at, _)| time(at) + RECOVERY))
+    })
 }
 
 pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
@@ -107,15 +108,15 @@ mod tests {
 
     #[test]
     fn a_node_that_is_still_starting_after_the_repair_explains_unanswered_operations() {
-        let reason = |ready_ms| {
-            let nodes = vec![NodeId(1)];
-            let (kill, start) = (Fault::Kill { nodes: nodes.clone() }, Fault::Start { nodes });
-            let repair = Fault::Repair { kind: kill.kind() };
+        let nodes = vec![NodeId(1)];
+        let (kill, start) = (Fault::Kill { nodes: nodes.clone() }, Fault::Start { nodes });
+        let repair = Fault::Repair { kind: kill.kind() };
+        let reason = |start: &Fault, ready_ms| {
             let mut events = vec![(0, Event::Phase(Phase::Main))];
-            for (fault, requested, reported) in [(kill, 1, 2), (start, 3, ready_ms), (repair, 4, 5)] {
+            for (fault, requested, reported) in [(&kill, 1, 2), (start, 3, ready_ms), (&repair, 4, 5)] {
                 let result = Box::new(Injection::Installed(Evidence("seen".to_owned())));
                 events.push((requested, Event::Inject(Box::new(fault.clone()))));
-                events.push((reported, Event::Injected { fault: Box::new(fault), result }));
+                events.push((reported, Event::Injected { fault: Box::new(fault.clone()), result }));
             }
             for number in 0..30 {
                 let (process, at) = (ProcessId(number), 10_000 + 100 * u64::from(number));
@@ -133,8 +134,10 @@ mod tests {
             unknown_reason(&history)
         };
 
-        assert_eq!(reason(14_000), None);
-        assert!(reason(1_000).is_some_and(|why| why.starts_with("30 of 30")));
+        for start in [&start, &repair] {
+            assert_eq!(reason(start, 14_000), None, "{start:?}");
+            assert!(reason(start, 1_000).is_some_and(|why| why.starts_with("30 of 30")), "{start:?}");
+        }
     }
 
     #[test]
