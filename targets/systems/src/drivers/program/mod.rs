@@ -265,7 +265,7 @@ mod tests {
 
     #[tokio::test]
     async fn programs_for_a_node_that_does_not_answer_start_one_by_one_with_pauses() {
-        let script = Script::new("sleep 0.1", ":");
+        let script = Script::new("sleep 0.2", ":");
         script.driver.start_clients(vec![(script.endpoint.clone(), 3)]).await;
 
         // As with `--late-answers`, the clients keep their programs after the timeout.
@@ -279,8 +279,8 @@ mod tests {
             assert!(begin.elapsed() < Duration::from_secs(60), "no further program starts");
         }
 
-        // Two starts of 100 ms, each with its pause, lie before the third.
-        assert!(begin.elapsed() >= Duration::from_millis(800), "{:?}", begin.elapsed());
+        // Two starts of 200 ms, each with a pause of 300 ms, lie before the third.
+        assert!(begin.elapsed() >= Duration::from_millis(1000), "{:?}", begin.elapsed());
     }
 
     #[tokio::test]

@@ -17,7 +17,9 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
-/// The pause after the start of a further program is this many times as long as that start.
+/// A start that takes no longer than this is followed by no pause. Unsent operations find no bugs.
+const CHEAP_START: Duration = Duration::from_millis(100);
+/// The pause is this many times as long as the rest of the start.
 const PAUSE_FACTOR: u32 = 3;
 /// The longest such pause. A start that takes long has probably waited for its node.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
@@ -97,7 +99,8 @@ impl Pool {
             let started = start.await;
             let mut programs = pool.lock();
             programs.starting -= 1;
-            programs.paused_until = Some(Instant::now() + MAX_PAUSE.min(begin.elapsed() * PAUSE_FACTOR));
+            let pause = begin.elapsed().saturating_sub(CHEAP_START) * PAUSE_FACTOR;
+            programs.paused_until = Some(Instant::now() + pause.min(MAX_PAUSE));
             match started {
                 Ok(program) => programs.idle.push(program),
                 Err(error) => programs.error = Some(error).filter(|_| programs.waiting > 0),
