@@ -13,7 +13,7 @@ charges = collections.Counter()
 
 
 def log(*words):
-    # Threads that share sys.stdout can lose lines.
+    # One write, so that the lines of threads do not mix.
     os.write(1, (" ".join(map(str, words)) + "\n").encode())
 
 
@@ -54,6 +54,12 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(200 if all(call(*step) or call(*step) for step in steps) else 500)
 
 
+class Server(ThreadingHTTPServer):
+    def handle_error(self, *_):
+        # The default prints in pieces, and a line of another thread can land between them.
+        log("a handler ended with", repr(sys.exc_info()[1]))
+
+
 if role == "worker":
     connection = http.client.HTTPConnection(ledger, 7000, timeout=timeout)
     while bug != "no-work":
@@ -62,4 +68,4 @@ if role == "worker":
             time.sleep(1000 if bug == "gives-up" else 0)
         time.sleep(0.1)
     time.sleep(1000)
-ThreadingHTTPServer((own, 7000), Handler).serve_forever()
+Server((own, 7000), Handler).serve_forever()
