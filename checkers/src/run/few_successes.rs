@@ -37,9 +37,14 @@ impl OutcomeCount {
         self.ok > 0
     }
 
-    /// Returns whether the system has answered too few of them for a valid verdict.
-    pub fn is_hardly_answered(self) -> bool {
-        self.answered < FEW && 20 * self.answered < self.all
+    /// Returns whether too few of the operations with this name have tested the system for a valid verdict.
+    pub fn is_too_few(self, name: &CallName) -> bool {
+        let OutcomeCount { all, ok, answered } = self;
+        match name {
+            CallName::Own(_) => (ok < FEW && 20 * ok < all) || (ok < MANY && 10 * answered < all),
+            // Built-in workloads provoke rejections, as of a compare-and-set, and their checkers learn from these too.
+            CallName::Basic(_) => answered < FEW && 20 * answered < all,
+        }
     }
 }
 
@@ -51,16 +56,8 @@ pub fn hardly_succeeded(history: &History) -> Option<String> {
         counts.entry(CallName::of(call)).or_default().count(outcome);
     }
 
-    let (kind, OutcomeCount { all, ok, .. }) = counts.into_iter().find(|(name, count)| {
-        let OutcomeCount { all, ok, answered } = *count;
-        // Built-in workloads provoke rejections, as of a compare-and-set, and their checkers learn from these too.
-        let is_rare = if matches!(name, CallName::Own(_)) {
-            (ok < FEW && 20 * ok < all) || (ok < MANY && 10 * answered < all)
-        } else {
-            count.is_hardly_answered()
-        };
-        ok > 0 && is_rare
-    })?;
+    let (kind, OutcomeCount { all, ok, .. }) =
+        counts.into_iter().find(|(name, count)| count.has_success() && count.is_too_few(name))?;
     let failure = commonest_failure(history, |call| CallName::of(call) == kind).unwrap_or_default();
     Some(format!(
         "only {ok} of {all} {kind} operations succeeded ({failure}: see the nodes' logs; if faults are the cause, choose fewer \

@@ -3,7 +3,8 @@
 //! At the timeout, the client goes on as a new process, and generators learn that the outcome is unknown. The history records no
 //! completion then, but the answer if one still comes. So it has more known outcomes, and clients do not wait for them.
 
-use history::{CallKind, ProcessId, Time};
+use history::internal::CallName;
+use history::{ProcessId, Time};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ pub struct LateCalls {
     /// When the calls time out for which their clients still wait.
     timeouts: BTreeMap<ProcessId, Time>,
     /// The calls that have timed out.
-    overdue: BTreeMap<ProcessId, CallKind>,
+    overdue: BTreeMap<ProcessId, CallName>,
 }
 
 impl LateCalls {
@@ -36,13 +37,13 @@ impl LateCalls {
     }
 
     /// Notes that `process` no longer waits for its call.
-    pub fn time_out(&mut self, process: ProcessId, kind: CallKind) {
+    pub fn time_out(&mut self, process: ProcessId, name: CallName) {
         self.timeouts.remove(&process);
-        self.overdue.insert(process, kind);
+        self.overdue.insert(process, name);
     }
 
-    /// Notes that the call of `process` has completed. Returns its kind if it had timed out.
-    pub fn complete(&mut self, process: ProcessId) -> Option<CallKind> {
+    /// Notes that the call of `process` has completed. Returns its name if it had timed out.
+    pub fn complete(&mut self, process: ProcessId) -> Option<CallName> {
         self.timeouts.remove(&process);
         self.overdue.remove(&process)
     }

@@ -16,11 +16,11 @@ use crate::store::observations::Observer;
 use checkers::coverage::OutcomeCount;
 use cluster::internal::Reported;
 use cluster::{Cluster, ClusterEvent, HarnessError};
-use history::internal::{Fact, Fault, Kind};
+use history::internal::{CallName, Fact, Fault, Kind};
 use history::jsonl::Writer;
 use history::{
-    Call, CallKind, Digest, Event, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId, Rng,
-    Time, UnknownReason,
+    Call, Digest, Event, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time,
+    UnknownReason,
 };
 use nemesis::ClusterView;
 use nemesis::internal::{Due, Executor, Order, Plan, Step};
@@ -116,7 +116,7 @@ pub struct Run<'r, W: Write> {
     late: LateCalls,
     pace: Option<Pace>,
     /// How the calls of each kind have ended.
-    outcomes: BTreeMap<CallKind, OutcomeCount>,
+    outcomes: BTreeMap<CallName, OutcomeCount>,
     /// The faults that the cluster has skipped since the plan was last followed.
     skipped: Vec<Fault>,
     /// The nodes that had a disk fault. They may exit because of it even after its repair.
@@ -127,11 +127,10 @@ pub struct Run<'r, W: Write> {
     has_lost_node: bool,
 }
 
-#[derive(Clone, Copy)]
 struct Worker {
     process: ProcessId,
-    /// The kind of its open call, if it has one.
-    open: Option<CallKind>,
+    /// The name of its open call, if it has one.
+    open: Option<CallName>,
 }
 
 /// A recorded operation or fault that is executed once the record has been written.
@@ -418,10 +417,10 @@ impl<'r, W: Write> Run<'r, W> {
     fn is_starved(&self, extension: &Extension) -> bool {
         let has_few = self.tally.ok < checkers::coverage::MIN_SUCCESSES as u64
             && self.workload.name != workloads::own::NONE;
-        let is_untested = |count: &OutcomeCount| {
-            !count.has_success() || extension.needs_answers && count.is_hardly_answered()
+        let is_untested = |(name, count): (&CallName, &OutcomeCount)| {
+            !count.has_success() || extension.needs_answers && count.is_too_few(name)
         };
-        !self.tally.faults.is_empty() && (has_few || self.outcomes.values().any(is_untested))
+        !self.tally.faults.is_empty() && (has_few || self.outcomes.iter().any(is_untested))
     }
 
     fn is_leaderless(&self) -> bool {
@@ -565,7 +564,7 @@ impl<'r, W: Write> Run<'r, W> {
 
             self.free.remove(at);
             let worker = process.0 % self.config.concurrency;
-            self.workers[worker as usize].open = Some(call.kind());
+            self.workers[worker as usize].open = Some(CallName::of(&call));
             let node = node.unwrap_or_else(|| self.node_for(worker));
             self.record(Event::Invoke { process, node, call: call.clone() })?;
 
@@ -651,8 +650,8 @@ impl<'r, W: Write> Run<'r, W> {
             self.late.next_timeout().filter(|(time, _)| *time <= self.cluster.now())
         {
             let outcome = Outcome::Unknown(UnknownReason::Timeout);
-            let kind = self.free_worker(process, &outcome)?;
-            self.late.time_out(process, kind);
+            let name = self.free_worker(process, &outcome)?;
+            self.late.time_out(process, name);
             // The generator of the final phase begins after the last answer, and observes that.
             self.workload.main.observe(&Event::Complete { process, outcome });
         }
@@ -719,10 +718,11 @@ impl<'r, W: Write> Run<'r, W> {
 
     fn handle_completion(&mut self, process: ProcessId, outcome: Outcome) -> Result<(), HarnessError> {
         let late = self.late.complete(process);
-        let kind = late.map_or_else(|| self.free_worker(process, &outcome), Ok)?;
-        self.outcomes.entry(kind).or_default().count(&outcome);
+        let is_late = late.is_some();
+        let name = late.map_or_else(|| self.free_worker(process, &outcome), Ok)?;
+        self.outcomes.entry(name).or_default().count(&outcome);
         let event = Event::Complete { process, outcome };
-        if late.is_none() {
+        if !is_late {
             return self.record(event);
         }
         self.cluster.retire(process);
@@ -730,10 +730,10 @@ impl<'r, W: Write> Run<'r, W> {
         self.write(event)
     }
 
-    /// Lets the worker of `process` make its next call, and returns the kind of the one that had this outcome.
-    fn free_worker(&mut self, process: ProcessId, outcome: &Outcome) -> Result<CallKind, HarnessError> {
+    /// Lets the worker of `process` make its next call, and returns the name of the one that had this outcome.
+    fn free_worker(&mut self, process: ProcessId, outcome: &Outcome) -> Result<CallName, HarnessError> {
         let worker = &mut self.workers[(process.0 % self.config.concurrency) as usize];
-        let Some(kind) = worker.open.take_if(|_| worker.process == process) else {
+        let Some(name) = worker.open.take_if(|_| worker.process == process) else {
             let why = "it has no open operation; please report this bug";
             return Err(HarnessError::new(format!("record a result of {process}"), why));
         };
@@ -742,7 +742,7 @@ impl<'r, W: Write> Run<'r, W> {
             worker.process = ProcessId(process.0 + self.config.concurrency);
         }
         self.free.push(worker.process);
-        Ok(kind)
+        Ok(name)
     }
 
     /// Repairs every kind of fault that was injected, and waits until there is a leader, if the system has one. `patience` is how

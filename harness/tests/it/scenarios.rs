@@ -78,6 +78,15 @@ fn a_run_is_extended_if_its_faults_have_left_hardly_an_answer() {
 }
 
 #[test]
+#[ignore = "real: needs etcd and namespaces"]
+fn a_run_is_extended_until_an_operation_of_the_definition_has_enough_successes() {
+    // Thirty of about 780 operations succeed within the time limit, which would be enough only for a built-in workload.
+    let line = "test etcd-admin --on sim --nodes 1 --workload backup --rate 50 --time-limit 15s --seed 1 \
+                --nemesis kill:lasting=30s --nemesis-interval 1200ms";
+    assert!(Project::votes("").expect(0, line).out.contains("VALID under kill"));
+}
+
+#[test]
 #[ignore = "real: needs Redis and namespaces"]
 fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up() {
     let project = Project::votes("");
