@@ -33,6 +33,11 @@ impl Input<Operations> {
     /// # Errors
     /// If it cannot be read.
     pub fn read(file: &Path) -> Result<Input<Operations>, HarnessError> {
+        if file.is_dir() {
+            let advice = format!("Name the file itself, such as the {FILE} of a shrunk run.");
+            return Err(unreadable(file, "it is a directory".to_owned()).advise(advice));
+        }
+
         let bytes = fs::read(file).map_err(|error| unreadable(file, error.to_string()))?;
         let text = decode_text(&bytes).map_err(|why| unreadable(file, why))?;
         Ok(Input::Text { file: file.to_owned(), text })
@@ -119,6 +124,12 @@ impl Operations {
 mod tests {
     use super::*;
     use history::{Call, Key, ProcessId};
+
+    #[test]
+    fn a_directory_in_place_of_operations_is_refused_with_the_name_of_the_file() {
+        let error = Input::<Operations>::read(tempfile::tempdir().unwrap().path()).unwrap_err().to_string();
+        assert!(error.contains("it is a directory") && error.contains("operations.json"), "{error}");
+    }
 
     #[test]
     fn operations_are_read_as_they_were_recorded() {
