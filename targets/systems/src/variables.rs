@@ -239,6 +239,11 @@ impl Variables {
     }
 
     fn render_with(&self, text: &str, extras: Extras<'_>) -> Result<String, String> {
+        // Most texts are no templates, and those of probes are rendered ten times a second.
+        if !text.contains('{') {
+            return Ok(text.to_owned());
+        }
+
         let Extras { subject, history, is_check } = extras;
         let (role, roles) = (Roles::in_name(&self.node.name), self.roles());
         let nodes = roles.get(role).map_or(&[][..], Vec::as_slice);
