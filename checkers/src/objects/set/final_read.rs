@@ -5,12 +5,16 @@
 //! failed (*aborted read*), no element may be returned twice, and an addition that ended after the last read began
 //! may be missing. Results that are impossible in any read are reported for all reads. Sets with removals need the
 //! model `exact-set`. Takes O(n log n) in the total size of the reads.
+//!
+//! A run reads each set through all nodes, and one of them can have lost what the others have. So the last read of every
+//! node counts too, if it began when the nodes had had time to recover. Histories without a final phase have no such time.
 
 use crate::explanation::hints;
-use crate::objects::set::additions::{additions, impossible, is_impossible, set_reads};
-use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, EventNumber, History, Key, Op, Value};
-use std::collections::BTreeSet;
+use crate::objects::set::additions::{SetRead, additions, impossible, is_impossible, set_reads};
+use crate::run::faults::settled;
+use crate::{Anomaly, Budget, Checker, Converged, Report};
+use history::{Call, EventNumber, History, Key, NodeId, Op, Time, Value};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that the last read of a set contains exactly the acknowledged elements.
 #[derive(Debug, Clone, Copy, Default)]
@@ -39,13 +43,15 @@ impl Checker for FinalSet {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         let (mut anomalies, mut unknown_reasons, mut counts) = (Vec::new(), Vec::new(), Counts::default());
+        let settled_at = settled(history, Converged::default().grace).unwrap_or(Time::NEVER);
+        let settled_from = history.entries().partition_point(|entry| entry.time < settled_at);
         let keys = history.by_key();
         for (key, ops) in &keys {
             if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
                 unknown_reasons.push(format!(
                     "{key} has removals, which are not supported here: use the model exact-set"
                 ));
-            } else if let Err(unknown_reason) = check(*key, ops, &mut anomalies, &mut counts) {
+            } else if let Err(unknown_reason) = check(*key, ops, settled_from, &mut anomalies, &mut counts) {
                 unknown_reasons.push(unknown_reason);
             }
         }
@@ -61,29 +67,46 @@ impl Checker for FinalSet {
     }
 }
 
-fn check(key: Key, ops: &[Op<'_>], anomalies: &mut Vec<Anomaly>, counts: &mut Counts) -> Result<(), String> {
+/// Checks one set. `settled_from` is the index of the first event at which the nodes have had time to recover.
+fn check(
+    key: Key,
+    ops: &[Op<'_>],
+    settled_from: usize,
+    anomalies: &mut Vec<Anomaly>,
+    counts: &mut Counts,
+) -> Result<(), String> {
     let (additions, set_reads) = (additions(ops), set_reads(ops));
     anomalies.extend(impossible(key, &additions, &set_reads));
-    let read = set_reads.last().ok_or_else(|| hints::too_little(format!("no read of {key} succeeded")))?;
-    let seen: BTreeSet<Value> = read.returned_values.iter().copied().collect();
+
+    let last = set_reads.last().ok_or_else(|| hints::too_little(format!("no read of {key} succeeded")))?;
+    let node = |read: &SetRead<'_>| ops[ops.partition_point(|op| op.invoked < read.invoked)].node;
+    let of_others = set_reads.iter().filter(|read| read.invoked >= settled_from && node(read) != node(last));
+    let of_others: BTreeMap<NodeId, &SetRead<'_>> = of_others.map(|read| (node(read), read)).collect();
+    let judged: Vec<(&SetRead<'_>, BTreeSet<Value>)> = std::iter::once(last)
+        .chain(of_others.into_values())
+        .map(|read| (read, read.returned_values.iter().copied().collect()))
+        .collect();
+
     let recovered = |value: &&Value| additions.get(value).is_some_and(|of| of.acked.is_none());
-    counts.recovered += seen.iter().filter(recovered).count();
+    counts.recovered += judged[0].1.iter().filter(recovered).count();
     for (value, of) in &additions {
         let Some((acked, called)) = of.acked else { continue };
         counts.added += 1;
-        if acked > read.invoked {
-            counts.late += 1;
-        } else if !seen.contains(value) {
-            let explanation = format!(
-                "The addition of {value} was acknowledged at event {}. But the last read, which returned {} elements at event \
-                 {}, does not contain it.",
-                EventNumber(acked),
-                seen.len(),
-                EventNumber(read.completed)
-            );
-            let events = [called, acked, read.invoked, read.completed];
-            anomalies.push(Anomaly::new("lost element", key, explanation, events));
-        }
+        counts.late += usize::from(acked > last.invoked);
+
+        let lacking = judged.iter().find(|(read, seen)| acked < read.invoked && !seen.contains(value));
+        let Some((read, seen)) = lacking else { continue };
+        let through =
+            if node(read) == node(last) { String::new() } else { format!(" through {}", node(read)) };
+        let explanation = format!(
+            "The addition of {value} was acknowledged at event {}. But the last read{through}, which returned {} elements at \
+             event {}, does not contain it.",
+            EventNumber(acked),
+            seen.len(),
+            EventNumber(read.completed)
+        );
+        let events = [called, acked, read.invoked, read.completed];
+        anomalies.push(Anomaly::new("lost element", key, explanation, events));
     }
     Ok(())
 }
@@ -93,6 +116,7 @@ mod tests {
     use super::*;
     use crate::Verdict;
     use crate::testing::script::script;
+    use history::{Event, Phase};
 
     fn checked(text: &str) -> (Verdict, Vec<String>) {
         let report = FinalSet.check(&script(text), &Budget::default());
@@ -134,6 +158,32 @@ mod tests {
             let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
             assert_eq!(checked(text), (verdict, names), "{text}");
         }
+    }
+
+    /// Checks a run whose final phase has these reads, each of them at so many seconds after its beginning.
+    fn checked_run(reads: &[(u64, &str)]) -> Report {
+        let mut history = script("A#1 add 1 ok");
+        history.push(Time(1_000_000_000), Event::Phase(Phase::Final)).unwrap();
+        for (seconds, read) in reads {
+            for entry in script(read).entries() {
+                history.push(Time((1 + seconds) * 1_000_000_000), entry.event.clone()).unwrap();
+            }
+        }
+        FinalSet.check(&history, &Budget::default())
+    }
+
+    #[test]
+    fn the_last_read_of_each_node_counts_once_the_nodes_have_had_time_to_recover() {
+        let (lacking, whole) = ("B#2 elements []", "C#3 elements [1]");
+        let report = checked_run(&[(9, lacking), (9, whole)]);
+        assert_eq!(report.verdict, Verdict::Invalid);
+        assert!(report.anomalies[0].story.contains("the last read through n2"), "{report:?}");
+        assert_eq!(checked_run(&[(9, lacking), (9, "C#3 elements []")]).anomalies.len(), 1);
+
+        assert_eq!(checked_run(&[(4, lacking), (9, whole)]).verdict, Verdict::Valid, "too early");
+        let caught_up = [(8, lacking), (9, "B#2 elements [1]"), (9, whole)];
+        assert_eq!(checked_run(&caught_up).verdict, Verdict::Valid);
+        assert_eq!(checked("A#1 add 1 ok; B#2 elements []; C#3 elements [1]").0, Verdict::Valid, "no phases");
     }
 
     #[test]
