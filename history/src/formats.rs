@@ -37,7 +37,7 @@ pub use naming::Naming;
 pub use numbering::Labels;
 pub use reader::{Interpreted, OtherReading, Reader, Suspicion, VersionCheck};
 pub use syntax::compressed::open;
-pub use syntax::encoding::decode_text;
+pub use syntax::encoding::{decode_text, read_text};
 pub use syntax::table::is_table;
 pub use write::Edn;
 

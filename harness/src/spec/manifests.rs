@@ -4,13 +4,12 @@ use super::KubernetesOptions;
 use cluster::HarnessError;
 use live::kubernetes::{Manifests, Workload, running_workloads};
 use std::fmt::Write;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Returns whether a file of YAML has objects of Kubernetes. A Compose file has no such key.
 pub fn is_file(file: &Path) -> bool {
-    let text = fs::read(file).ok().and_then(|bytes| history::formats::decode_text(&bytes).ok());
-    text.is_some_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
+    history::formats::read_text(file)
+        .is_ok_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
 }
 
 /// What a definition needs to know about manifests, or about the pods of a namespace.

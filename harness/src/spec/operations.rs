@@ -2,11 +2,10 @@
 
 use super::Input;
 use cluster::HarnessError;
-use history::formats::decode_text;
+use history::formats::read_text;
 use history::{Event, History, NodeId, Op, Phase, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 use workloads::{Schedule, ScheduledCall, Workload};
 
@@ -38,8 +37,7 @@ impl Input<Operations> {
             return Err(unreadable(file, "it is a directory".to_owned()).advise(advice));
         }
 
-        let bytes = fs::read(file).map_err(|error| unreadable(file, error.to_string()))?;
-        let text = decode_text(&bytes).map_err(|why| unreadable(file, why))?;
+        let text = read_text(file).map_err(|why| unreadable(file, why))?;
         Ok(Input::Text { file: file.to_owned(), text })
     }
 }
@@ -153,7 +151,7 @@ mod tests {
             Operations { main: vec![call(3, 1)], finale: vec![call(4, 2)], own_final: false }
         );
         let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(file.path(), serde_json::to_vec(&operations).unwrap()).unwrap();
+        std::fs::write(file.path(), serde_json::to_vec(&operations).unwrap()).unwrap();
         assert_eq!(Operations::read(file.path(), 5, 2).unwrap(), operations);
         for (clients, nodes, what) in [(4, 2, "there is no client 4"), (5, 1, "n2 is not in a cluster of 1")]
         {

@@ -1,7 +1,7 @@
 //! The options of `tribunal check` that say what the fields of a foreign history mean.
 
 use cluster::HarnessError;
-use history::formats::{Mapping, decode_text};
+use history::formats::{Mapping, read_text};
 use std::path::PathBuf;
 
 // A doc comment here would replace the description of `check` in its help.
@@ -24,9 +24,7 @@ impl MappingArgs {
     pub fn read(&self) -> Result<Mapping, HarnessError> {
         let mut mapping = Mapping::default();
         if let Some(path) = &self.map_file {
-            let text =
-                std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| decode_text(&bytes));
-            let added = text.and_then(|text| mapping.add(&text));
+            let added = read_text(path).and_then(|text| mapping.add(&text));
             added.map_err(|why| HarnessError::new(format!("read {}", path.display()), why))?;
         }
         for entries in &self.map {

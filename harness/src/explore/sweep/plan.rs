@@ -4,14 +4,13 @@ use super::shard;
 use crate::spec::syntax::Syntax;
 use crate::spec::{Target, TestSpec, compose, passwords, programs, scenario};
 use cluster::HarnessError;
-use history::formats::decode_text;
+use history::formats::read_text;
 use history::internal::{Access, CallTrigger};
 use protocols::Bug;
 use protocols::catalog::PROTOCOLS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::env;
-use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use systems::internal::SystemSpec;
@@ -183,8 +182,7 @@ impl SweepPlan {
 impl Suite {
     fn read(path: &Path, syntax: &dyn Syntax) -> Result<Suite, HarnessError> {
         let failed = |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
-        let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
-        let text = decode_text(&bytes).map_err(failed)?;
+        let text = read_text(path).map_err(failed)?;
 
         let mut suite: Suite = toml::from_str(&text).map_err(|error| failed(error.to_string()))?;
         suite.tests.iter_mut().for_each(|combination| combination.normalize(syntax));

@@ -5,7 +5,9 @@
 //! necessary, so that a plain UTF-8 file is passed on without inspecting its bytes.
 
 use super::compressed::{CHUNK, buffer_head};
+use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
+use std::path::Path;
 
 /// The end-of-file character of DOS and old Windows editors.
 const END_OF_TEXT: u8 = 0x1a;
@@ -15,6 +17,18 @@ pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The error for text in a legacy code page.
 pub(crate) const NOT_UTF8: &str = "not UTF-8: save the file as UTF-8 (iconv -f WINDOWS-1252 -t UTF-8)";
+
+/// Reads a small text file that a user has named, and decodes it like [`decode_text`].
+///
+/// # Errors
+/// If it is a directory, cannot be read, or has another encoding. The caller adds the name of the file.
+#[doc(hidden)]
+pub fn read_text(path: &Path) -> Result<String, String> {
+    if path.is_dir() {
+        return Err("it is a directory: name the file itself".to_owned());
+    }
+    decode_text(&fs::read(path).map_err(|error| error.to_string())?)
+}
 
 /// Decodes a small text file, such as a plan, a hosts file or a list of records: UTF-8 with or without a byte order mark,
 /// or UTF-16. Lines of the result end in `\n` or `\r\n`.

@@ -248,3 +248,10 @@ fn dbcop_has_json_and_a_text_notation() {
         assert!(error.contains(why), "{error}");
     }
 }
+
+#[test]
+fn a_named_file_is_read_and_a_directory_is_refused_with_the_remedy() {
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    assert!(read_text(&directory.join("Cargo.toml")).unwrap().contains("[package]"));
+    assert_eq!(read_text(directory).unwrap_err(), "it is a directory: name the file itself");
+}

@@ -36,8 +36,7 @@ impl Description {
             return Err(failed("it is a directory".to_owned()).advise(advice));
         }
 
-        let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-        let text = history::formats::decode_text(&bytes).map_err(failed)?;
+        let text = history::formats::read_text(path).map_err(failed)?;
         let file = path.canonicalize().map_err(|error| failed(error.to_string()))?;
         let home = file.parent().map(Path::to_owned);
 

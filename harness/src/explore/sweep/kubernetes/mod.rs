@@ -19,7 +19,7 @@ use crate::explore::Listener;
 use crate::spec::syntax::Syntax;
 use crate::store::seal::seal;
 use cluster::HarnessError;
-use history::formats::decode_text;
+use history::formats::read_text;
 use inputs::Inputs;
 use live::kubernetes::kubectl::{Kubectl, may_not};
 use serde::{Deserialize, Serialize};
@@ -178,9 +178,7 @@ impl Submission {
 impl Job {
     fn new(image: &str, options: &JobOptions) -> Result<Job, HarnessError> {
         let read = |file: &Path| {
-            let text =
-                fs::read(file).map_err(|error| error.to_string()).and_then(|bytes| decode_text(&bytes));
-            text.map_err(|why| HarnessError::new(format!("read {}", file.display()), why))
+            read_text(file).map_err(|why| HarnessError::new(format!("read {}", file.display()), why))
         };
 
         Ok(Job {

@@ -215,8 +215,7 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, String> {
 
 fn parse(file: &Path) -> Result<Vec<Value>, HarnessError> {
     let doing = format!("read the manifests {}", file.display());
-    let bytes = fs::read(file).map_err(|why| HarnessError::new(&doing, why))?;
-    let source = history::formats::decode_text(&bytes).map_err(|why| HarnessError::new(&doing, why))?;
+    let source = history::formats::read_text(file).map_err(|why| HarnessError::new(&doing, why))?;
 
     let arguments = ["patch", "--local", "--filename=-", "--type=merge", "--patch={}", "--output=json"];
     let printed = match Kubectl::default().text(&doing, &arguments, &source) {
