@@ -64,6 +64,7 @@ pub fn node_names(file: &TestFile) -> Option<String> {
 pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
     let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
     page += &fault_coverage::reasons(analysis, file);
+    page.extend(extension(analysis, file));
     for (kind, why) in file.missing_faults() {
         let _ = writeln!(page, "missing:    {kind}: {why}");
     }
@@ -82,6 +83,15 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
     }
     let _ = writeln!(page, "stored in:  {}", path.display());
     page
+}
+
+/// Returns a line that explains why a run took longer than its time limit, if it did.
+fn extension(analysis: &Analysis, file: &TestFile) -> Option<String> {
+    let (took, limit) = (analysis.numbers.main_seconds, file.time_limit_ms as f64 / 1e3);
+    // No round of an extension is shorter, whereas any real run ends a moment after its limit.
+    (took >= limit + 1.0).then(|| {
+        format!("extended:   from {limit} s to {took:.1} s, because not everything had been tested at the time limit\n")
+    })
 }
 
 /// Returns a line with the name of a file and its verdict.
