@@ -59,7 +59,7 @@ fn run_documented(page: &'static str, label: &str, path: &str) -> [u32; 2] {
 #[test]
 #[ignore = "soak: runs every documented finding with Debian's packages"]
 fn soak_documented_findings_are_found() {
-    assert_eq!(run_documented(KNOWN, "findings", &std::env::var("PATH").unwrap()), [14, 12]);
+    assert_eq!(run_documented(KNOWN, "findings", &std::env::var("PATH").unwrap()), [14, 13]);
 }
 
 #[test]

@@ -74,7 +74,11 @@ fn a_run_is_extended_if_its_faults_have_left_hardly_an_answer() {
     // Thirty operations succeed before the kill, and the other 1,500 of the time limit find no node.
     let line = "test redis --on sim --set scenario=durable --nodes 1 --workload register --rate 100 --time-limit 15s --seed 1 \
                 --nemesis kill:lasting=30s --nemesis-interval 600ms";
-    assert!(Project::votes("").expect(0, line).out.contains("VALID under kill"));
+    let summary = Project::votes("").expect(0, line).out;
+    assert!(
+        summary.contains("VALID under kill") && summary.contains("extended:   from 15 s to "),
+        "{summary}"
+    );
 }
 
 #[test]
@@ -96,4 +100,12 @@ fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up
         );
         assert!(project.expect(0, &line).out.contains(shown), "{scenario}");
     }
+}
+
+#[test]
+#[ignore = "real: needs ZooKeeper and namespaces"]
+fn the_znodes_of_zookeeper_are_compared_after_a_follower_has_caught_up() {
+    let line = "test zookeeper --set scenario=replicas --on netns --workload set --rate 20 --time-limit 5s --timeout 3s \
+                --seed 1 --nemesis kill:one --nemesis-interval 2s";
+    assert!(Project::votes("").expect(0, line).out.contains("same state after the repairs: 3"));
 }

@@ -26,5 +26,5 @@ pub const SHIPPED_DEFINITIONS: &[(&str, &str)] = &[
     ("redis", include_str!("definitions/redis.toml")),
     ("seaweedfs", include_str!("definitions/seaweedfs.toml")),
     with_program!("spark"),
-    ("zookeeper", include_str!("definitions/zookeeper.toml")),
+    with_program!("zookeeper"),
 ];
