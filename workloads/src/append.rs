@@ -24,7 +24,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 pub(crate) const KEYS: KeyUse =
     KeyUse { count: Some(10), distribution: KeyDistribution::Exponential, calls: 64, unknowns: u32::MAX };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let calls = Transactions::new(|key, value| Mop::Append { key, value }, settings);
     let main = main_phase(calls, Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, final_calls(read_in_batches))

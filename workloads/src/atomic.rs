@@ -24,7 +24,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 const MIX: [WeightedCall; 2] =
     [(1, |key, _| Call::Read { key }), (1, |key, inputs| Call::Write { key, value: inputs.value() })];
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KeyUse::DEFAULT)), settings, &rng);
     (main, read_each(|key| Call::Read { key }))
 }

@@ -35,7 +35,7 @@ fn checker() -> Bank {
     Bank { total: Some(ACCOUNTS as i64 * INITIAL), accounts: Some(accounts), overdraft: false }
 }
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Transfers, Keys::new(KeyUse::DEFAULT), settings, &rng);
     (main, final_calls(|_| vec![Call::Balances; READS]))
 }

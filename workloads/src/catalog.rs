@@ -20,8 +20,8 @@ pub struct WorkloadInfo {
     pub(crate) options: SupportedSettings,
     /// Returns the consistency levels that a history can be checked against, the strongest first.
     pub(crate) levels: fn() -> Vec<&'static str>,
-    /// Creates the generators of a run.
-    pub(crate) make: fn(&Settings, Rng) -> Generators,
+    /// Creates the generators of a run for a consistency level.
+    pub(crate) make: fn(&Settings, &str, Rng) -> Generators,
     /// Creates the checkers for a consistency level.
     pub(crate) checkers: fn(&str) -> Vec<Box<dyn Checker>>,
 }
@@ -147,7 +147,7 @@ impl WorkloadInfo {
         let levels = self.levels();
         let level = self.level(expect.unwrap_or(levels[0]))?;
         self.check_settings(settings)?;
-        let (main, finale) = (self.make)(settings, rng);
+        let (main, finale) = (self.make)(settings, level, rng);
         Ok(Workload {
             name: self.name,
             calls: self.calls.to_vec(),

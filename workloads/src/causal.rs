@@ -26,7 +26,7 @@ const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 const MIX: [WeightedCall; 2] =
     [(2, |key, _| Call::Read { key }), (1, |key, inputs| Call::Write { key, value: inputs.value() })];
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_each(|key| Call::Read { key }))
 }

@@ -52,7 +52,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 /// Three for every two workers: transactions conflict on some keys, but seldom on all of them.
 const KEYS: KeyUse = KeyUse { count: Some(15), calls: 256, ..KeyUse::DEFAULT };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(DistributedWrites, Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, Box::new(FinalReads::default()))
 }

@@ -26,7 +26,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 /// A key is decided soon, and further calls on it find little.
 const KEYS: KeyUse = KeyUse { calls: 12, ..KeyUse::DEFAULT };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Proposals, Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_each(|key| Call::Read { key }))
 }

@@ -47,7 +47,7 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     checkers
 }
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_until_agreed(|key| Call::Count { key }))
 }

@@ -27,7 +27,7 @@ const MIX: [WeightedCall; 1] = [(1, |_, _| Call::Leader)];
 /// The number of reads in the final phase.
 const READS: usize = 10;
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, final_calls(|_| vec![Call::Leader; READS]))
 }

@@ -36,7 +36,7 @@ pub(crate) const LEASE: Duration = Duration::from_millis(500);
 /// The rate of holders, out of a thousand, that pause until their lease has expired and for as long again.
 const PAUSES: u16 = 200;
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let lease = Some(settings.lease.unwrap_or(LEASE)).filter(|lease| !lease.is_zero());
     let keys = match lease {
         Some(_) => KeyUse::DEFAULT,

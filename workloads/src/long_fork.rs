@@ -31,7 +31,7 @@ const GROUPS: usize = 3;
 /// The number of reads of a group for each write.
 const READS: u64 = 3;
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let calls = Groups { active: Vec::new(), next: 0 };
     let main = main_phase(calls, Keys::new(KeyUse::DEFAULT), settings, &rng);
     (main, final_calls(read_groups))

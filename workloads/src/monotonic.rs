@@ -26,7 +26,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 
 const KEYS: KeyUse = KeyUse { unknowns: 1, ..KeyUse::DEFAULT };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Rows::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_each(|key| Call::Watch { key, after: 0 }))
 }

@@ -32,7 +32,7 @@ const VALUES: u64 = 5;
 /// Each key stands for a group.
 const KEYS: KeyUse = KeyUse { calls: 64, unknowns: 5, ..KeyUse::DEFAULT };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Groups, Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, final_calls(read_groups))
 }
@@ -198,7 +198,8 @@ mod tests {
 
     #[test]
     fn a_group_is_replaced_after_its_own_timeouts() {
-        let (mut main, _) = make(&Settings { keys: Some(1), ..Settings::default() }, Rng::new(1));
+        let (mut main, _) =
+            make(&Settings { keys: Some(1), ..Settings::default() }, "linearizable", Rng::new(1));
         let mut writes = std::collections::BTreeMap::new();
         for process in (0..200).map(ProcessId) {
             let context =

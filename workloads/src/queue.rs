@@ -42,8 +42,10 @@ const KEYS: KeyUse = KeyUse { calls: 64, unknowns: 1, ..KeyUse::DEFAULT };
 const MIX: [WeightedCall; 2] =
     [(5, |key, inputs| Call::Enqueue { key, value: inputs.value() }), (4, |key, _| Call::Dequeue { key })];
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
+fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
+    // The weaker levels only count elements. They do without new queues, which a system may be unable to create during a fault.
+    let keys = if level == "linearizable" { KEYS } else { KeyUse { unknowns: u32::MAX, ..KEYS } };
+    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(keys)), settings, &rng);
     (main, Box::new(DrainAll::default()))
 }
 
@@ -111,6 +113,27 @@ impl Generator for DrainAll {
 mod tests {
     use super::*;
     use checkers::Verdict::{self, Invalid, Valid};
+    use history::{NodeId, Time, UnknownReason};
+
+    #[test]
+    fn an_unknown_outcome_replaces_a_queue_only_if_the_order_is_checked() {
+        let queues = |level| {
+            let settings = Settings { keys: Some(1), rate: None, ..Settings::default() };
+            let (mut main, _) = make(&settings, level, Rng::new(1));
+
+            let mut keys = BTreeSet::new();
+            for process in (0..10).map(ProcessId) {
+                let node = NodeId(1);
+                let context = Context { now: Time::ZERO, free: &[process], workers: 1, nodes: &[node] };
+                let GeneratorStep::Call { call, .. } = main.next(&context) else { panic!("no call") };
+                keys.insert(call.key());
+                main.observe(&Event::Invoke { process, node, call });
+                main.observe(&Event::Complete { process, outcome: Outcome::Unknown(UnknownReason::Timeout) });
+            }
+            keys.len()
+        };
+        assert_eq!(INFO.levels().into_iter().map(queues).collect::<Vec<_>>(), [10, 1, 1]);
+    }
 
     #[test]
     fn only_at_least_once_allows_a_second_delivery_and_no_level_a_loss() {

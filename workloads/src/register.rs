@@ -30,7 +30,7 @@ pub(crate) fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     }]
 }
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let keys = Keys::new(settings.key_use(KeyUse::DEFAULT));
     let main = main_phase(Registers::default(), keys, settings, &rng);
     (main, read_each(|key| Call::Read { key }))

@@ -20,7 +20,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers: |level| vec![isolation(level).register_checker()],
 };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let calls = Transactions::new(|key, value| Mop::Write { key, value }, settings);
     let main = main_phase(calls, Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, final_calls(read_in_batches))

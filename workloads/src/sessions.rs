@@ -22,7 +22,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 
 const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(SessionCalls::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_each(|key| Call::Read { key }))
 }

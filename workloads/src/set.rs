@@ -24,7 +24,7 @@ const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT
 
 const MIX: [WeightedCall; 1] = [(1, |key, inputs| Call::Add { key, value: inputs.element() })];
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_until_agreed(|key| Call::Elements { key }))
 }

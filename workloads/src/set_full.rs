@@ -36,7 +36,7 @@ const KEYS: KeyUse = KeyUse { unknowns: u32::MAX, ..KeyUse::DEFAULT };
 const MIX: [WeightedCall; 2] =
     [(1, |key, inputs| Call::Add { key, value: inputs.element() }), (1, |key, _| Call::Elements { key })];
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_until_agreed(|key| Call::Elements { key }))
 }

@@ -23,7 +23,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     checkers: |level| vec![isolation(level).register_checker()],
 };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Pairs::default(), Keys::new(KeyUse::DEFAULT), settings, &rng);
     (main, final_calls(read_in_batches))
 }

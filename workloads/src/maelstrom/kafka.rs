@@ -25,7 +25,7 @@ pub const INFO: WorkloadInfo = WorkloadInfo {
 const KEYS: KeyUse =
     KeyUse { count: Some(10), distribution: KeyDistribution::Exponential, calls: 32, unknowns: u32::MAX };
 
-fn make(settings: &Settings, rng: Rng) -> Generators {
+fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let main = main_phase(Consumers::default(), Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, Box::new(EachWorker::new(SETTLING, ReadAll::default())))
 }

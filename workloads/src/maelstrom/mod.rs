@@ -27,20 +27,20 @@ pub const WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "maelstrom-txn-list-append",
         edges: &[],
-        make: |it, rng| txns(|key, value| Mop::Append { key, value }, it, &rng),
+        make: |it, _, rng| txns(|key, value| Mop::Append { key, value }, it, &rng),
         ..append::INFO
     },
     WorkloadInfo {
         name: "maelstrom-txn-rw-register",
         edges: &[],
-        make: |it, rng| txns(|key, value| Mop::Write { key, value }, it, &rng),
+        make: |it, _, rng| txns(|key, value| Mop::Write { key, value }, it, &rng),
         ..rw::INFO
     },
     WorkloadInfo {
         name: "maelstrom-echo",
         about: "texts that a node must send back",
         calls: &[],
-        make: |it, rng| {
+        make: |it, _, rng| {
             single(&[(1, |_, inputs| echo(inputs.value()))], (Duration::ZERO, echo(Value(0))), it, &rng)
         },
         checkers: |_| vec![Box::new(rules::Echo)],
@@ -50,7 +50,7 @@ pub const WORKLOADS: &[WorkloadInfo] = &[
         name: "maelstrom-unique-ids",
         about: "requests for ids of any form",
         calls: &[],
-        make: |it, rng| single(&[(1, |_, _| generate())], (Duration::ZERO, generate()), it, &rng),
+        make: |it, _, rng| single(&[(1, |_, _| generate())], (Duration::ZERO, generate()), it, &rng),
         checkers: |_| vec![Box::new(rules::DistinctIds)],
         ..SET
     },
@@ -59,7 +59,7 @@ pub const WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo {
         name: "maelstrom-g-counter",
         about: "a counter that only grows",
-        make: |it, rng| {
+        make: |it, _, rng| {
             single(
                 &[COUNT, (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(5) as i64 })],
                 LAST_COUNT,
@@ -85,7 +85,7 @@ const SET: WorkloadInfo = WorkloadInfo {
     edges: &[],
     options: SupportedSettings::None,
     levels: || vec![SINGLE_LEVEL],
-    make: |settings, rng| {
+    make: |settings, _, rng| {
         const MIX: [WeightedCall; 2] = [
             (1, |key, inputs| Call::Add { key, value: inputs.value() }),
             (1, |key, _| Call::Elements { key }),
@@ -99,7 +99,7 @@ const COUNTER: WorkloadInfo = WorkloadInfo {
     name: "maelstrom-pn-counter",
     about: "a counter that grows and shrinks",
     calls: &[CallKind::Increment, CallKind::Count],
-    make: |it, rng| {
+    make: |it, _, rng| {
         single(
             &[COUNT, (1, |key, inputs| Call::Increment { key, by: inputs.rng.below(10) as i64 - 5 })],
             LAST_COUNT,
@@ -162,7 +162,7 @@ fn txns(change: fn(Key, Value) -> Mop, settings: &Settings, rng: &Rng) -> Genera
     (main_phase(Transactions::new(change, settings), keys, settings, rng), final_calls(read_in_batches))
 }
 
-fn lin_kv(settings: &Settings, rng: Rng) -> Generators {
+fn lin_kv(settings: &Settings, _level: &str, rng: Rng) -> Generators {
     let keys = Keys::new(settings.key_use(KeyUse::DEFAULT));
     (main_phase(KeyValue::default(), keys, settings, &rng), read_each(|key| Call::Read { key }))
 }
