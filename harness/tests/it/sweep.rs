@@ -403,10 +403,19 @@ fn systems_are_compared_under_the_same_faults() {
     // A baseline with much shorter outages.
     let mut better: Value = serde_json::from_str(&text).expect("it is JSON");
     better["systems"][0]["values"]["outage_ms"] = serde_json::json!([1.0, 2.0]);
-    fs::write(&baseline, better.to_string()).expect("the store is ours");
+    // An editor on Windows has added a byte order mark.
+    fs::write(&baseline, format!("\u{feff}{better}")).expect("the store is ours");
     let worse = again(&baseline);
     assert_eq!(worse.code, Some(1), "{}", worse.transcript());
     assert!(worse.out.contains("worse than the baseline: raft: longest outage"), "{}", worse.transcript());
+}
+
+#[test]
+fn a_directory_is_refused_as_a_baseline() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let directory = store.path().to_str().expect("it is text");
+    let refused = run(&["compare", "raft", "--runs", "1", "--baseline", directory], store.path());
+    assert!(refused.err.contains("it is a directory: name the file itself"), "{}", refused.transcript());
 }
 
 #[test]

@@ -7,6 +7,7 @@ use super::{Comparison, DATA, table};
 use crate::spec::command::quote_for_shell;
 use crate::spec::syntax::Syntax;
 use cluster::HarnessError;
+use history::formats::read_text;
 use std::fs;
 use std::path::Path;
 
@@ -28,10 +29,9 @@ pub fn read(path: &Path, store: &Path) -> Result<Comparison, HarnessError> {
         );
     }
 
-    let failed =
-        |error: std::io::Error| HarnessError::new(format!("read the baseline {}", path.display()), error);
-    let bytes = fs::read(path).map_err(failed)?;
-    serde_json::from_slice(&bytes).map_err(|error| failed(error.into()))
+    let failed = |why: String| HarnessError::new(format!("read the baseline {}", path.display()), why);
+    let text = read_text(path).map_err(failed)?;
+    serde_json::from_str(&text).map_err(|error| failed(error.to_string()))
 }
 
 /// Returns what the baseline lacks or measured differently from this plan, as warnings.
