@@ -484,9 +484,9 @@ impl Node {
         pid: Pid,
         limit: Duration,
     ) -> Result<NodeStatus, String> {
-        let deadline = Instant::now() + limit;
+        let begin = Instant::now();
         let mut problem = "the node was not ready".to_owned();
-        while Instant::now() < deadline {
+        while begin.elapsed() < limit {
             // Another process can only have replaced it after a kill.
             if self.state(|state| state.process.is_some() && (state.killed || !state.is(pid))) {
                 return Err("the process was killed before it was ready".to_owned());
@@ -523,11 +523,19 @@ impl Node {
                 }
                 Err(error) => problem = format!("its addresses could not be read ({error})"),
             }
-            sleep(Duration::from_millis(if self.hosts.simulation().is_some() { 50 } else { 5 })).await;
+            sleep(self.start_interval(begin.elapsed())).await;
         }
         let defined = self.system.starts_other_programs();
         let setting = if defined { " (see `start_seconds` in the system's definition)" } else { "" };
         Err(format!("{problem} within {} s{setting}; {}", limit.as_secs(), self.exit_summary()))
+    }
+
+    /// Returns how long to wait before a starting node is asked again. Frequent questions would slow down a start that takes long.
+    fn start_interval(&self, waited: Duration) -> Duration {
+        match self.hosts.simulation() {
+            Some(_) => Duration::from_millis(50),
+            None => (waited / 50).clamp(Duration::from_millis(5), Duration::from_millis(100)),
+        }
     }
 
     /// Sets the address of this process in the network, unless it has exited.

@@ -50,6 +50,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// How often it is probed whether it is the leader in the simulator, where the probes would be most of its work.
 const SIMULATED_PROBE_INTERVAL: Duration = Duration::from_millis(500);
+/// After this time of a start, the probe runs only every [`SLOW_PROBE_INTERVAL`], which leaves the processors to the system.
+const SLOW_START: Duration = Duration::from_secs(5);
+const SLOW_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a process without ports and probes must run to be ready. An earlier exit is a failed start, not an anomaly.
 const UNPROBED_START: Duration = Duration::from_secs(1);
 /// How long a signal to all processes of a node may take to reach this one after another one has exited because of it.
@@ -391,8 +394,9 @@ impl NodeSpec {
     ) -> Result<bool, String> {
         let ports = process.ports.keys().map(|name| Probe::port(name));
         let probes: Vec<Probe> = process.ready.clone().map_or_else(|| ports.collect(), |ready| vec![ready]);
-        let mut reported = Instant::now();
-        while probes.is_empty() && reported.elapsed() < UNPROBED_START {
+        let begin = Instant::now();
+        let mut reported = begin;
+        while probes.is_empty() && begin.elapsed() < UNPROBED_START {
             if running.exited().is_some() || stop.load(Ordering::Relaxed) {
                 return Ok(false);
             }
@@ -407,7 +411,7 @@ impl NodeSpec {
                     reported = Instant::now();
                     eprintln!("{} is not ready: {why}", process.name);
                 }
-                sleep(PROBE_INTERVAL);
+                sleep(if begin.elapsed() < SLOW_START { PROBE_INTERVAL } else { SLOW_PROBE_INTERVAL });
             }
         }
         Ok(true)
