@@ -1,4 +1,4 @@
-"""A client of RabbitMQ's quorum queues: IP CONFIRMS [init]. It acknowledges a message only after it has reported it."""
+"""A client of RabbitMQ's quorum queues: IP CONFIRMS [init QUEUES]. It acknowledges a message only after it has reported it."""
 
 import json
 import sys
@@ -27,10 +27,10 @@ def report(op: dict[str, Any], **result: Any) -> None:
     print(json.dumps({"id": op["id"], **result}), flush=True)
 
 
-if sys.argv[3:] == ["init"]:
+if sys.argv[3:4] == ["init"]:
     # A queue that is declared during a fault may never serve.
     first = Queues()
-    for key in range(100):
+    for key in range(int(sys.argv[4])):
         first.declare(f"queue-{key}")
     sys.exit()
 
