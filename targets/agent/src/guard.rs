@@ -10,6 +10,7 @@
 use crate::AgentArgs;
 use crate::faults::disk;
 use crate::faults::resource_limit;
+use crate::internal::LOCK_TIMEOUT;
 use crate::node::LOG;
 use crate::{service, systemd};
 use linux::process;
@@ -39,7 +40,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 pub fn watch(args: &AgentArgs) -> Result<(), String> {
     let home = args.home.as_deref().ok_or("--home is missing")?;
     // Held until this process ends, for whatever reason. The agent has a lock of its own, which ends with the agent.
-    let lock = |lock: &Path| service::lock_file(&lock.with_extension("guard"), service::LOCK_TIMEOUT);
+    let lock = |lock: &Path| service::lock_file(&lock.with_extension("guard"), LOCK_TIMEOUT);
     let _held = args.lock.as_deref().map(lock).transpose()?;
     // Signals to the agent's terminal or process group must not reach the guard.
     let _leader_already = setsid();

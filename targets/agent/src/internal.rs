@@ -6,6 +6,10 @@ use crate::protocol::{AgentMessage, Answer, Request};
 use linux::disk::internal::{DiskModel, PowerCut};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
+use std::time::Duration;
+
+/// How long an agent that is removing the faults of a killed run may still hold its lock.
+pub const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Any request of the controller.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

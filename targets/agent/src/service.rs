@@ -1,7 +1,7 @@
 //! The agent's main loop: requests, answers and the lease.
 
 use crate::AgentArgs;
-use crate::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest};
+use crate::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};
 use crate::protocol::{AgentMessage, Answer, Hello, Request, VERSION};
 use crate::requests::RequestHandler;
 use nix::unistd::getppid;
@@ -14,9 +14,6 @@ use std::time::{Duration, Instant};
 
 /// How often the agent checks its node and its lease.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long an agent that is removing the faults of a killed run may still hold its lock. The controller waits longer for the
-/// first message of the new agent.
-pub const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A request, or why it cannot be parsed, with the time at which it was received.
 type ReceivedRequest = (Instant, Result<AnyNumberedRequest, String>);

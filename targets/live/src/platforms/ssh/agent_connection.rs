@@ -5,7 +5,7 @@
 //! pings even while it executes a long request.
 
 use super::session::Connection;
-use agent::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest};
+use agent::internal::{AnyAnswer, AnyMessage, AnyNumberedRequest, AnyRequest, LOCK_TIMEOUT};
 use agent::protocol::{AgentMessage, Answer, Hello, ProcessExit, Request, VERSION};
 use cluster::HarnessError;
 use history::typed::shell_word;
@@ -112,7 +112,8 @@ impl AgentConnection {
             outgoing: Vec::new(),
             error_output: String::new(),
         };
-        let hello = connection.wait_for_hello(*silence).map_err(|why| {
+        // First the guard may wait for its lock, and then the agent. Neither is silence of the host.
+        let hello = connection.wait_for_hello(2 * LOCK_TIMEOUT + *silence).map_err(|why| {
             let error = failed(&why);
             if *sudo {
                 error.advise(
