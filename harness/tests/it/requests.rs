@@ -126,6 +126,8 @@ fn faults_of_connections_reach_only_their_links() {
             front.contains("ConnectionRefusedError") && front.contains("TimeoutError"),
             "{target}: {front}"
         );
+        // At the end, the ledger is killed before the worker, which may still be refused then.
+        let (worker, _) = worker.rsplit_once("GET /jobs 200").expect("the worker has come back");
         assert!(worker.contains("TimeoutError") && !worker.contains("Refused"), "{target}: {worker}");
     }
 }
