@@ -65,7 +65,10 @@ impl Checker for TotalQueue {
         if counts.out == 0 {
             unknown_reasons.push(hints::too_little("no value was dequeued"));
         }
-        let summary = format!("{} acknowledged values, {} dequeued", counts.acked, counts.out);
+        let mut summary = format!("{} acknowledged values, {} dequeued", counts.acked, counts.out);
+        if counts.unaccounted > 0 {
+            summary += &format!(", {} missing but not provably lost", counts.unaccounted);
+        }
         Report::conclude(self.name(), anomalies, unknown_reasons.into_iter().next(), summary)
             .measure("acknowledged values", counts.acked)
             .measure("dequeued values", counts.out)
@@ -267,6 +270,8 @@ mod tests {
             let report = TotalQueue::default().check(&script(text), &Budget::default());
             let measure = report.measures.iter().find(|(name, _)| name == "values unaccounted for");
             assert_eq!(measure.map(|(_, count)| count.as_str()), Some(unaccounted), "{text}");
+            let told = report.summary.contains(&format!(", {unaccounted} missing but not provably lost"));
+            assert_eq!(told, unaccounted != "0", "{text}: {}", report.summary);
         }
     }
 }
