@@ -2,9 +2,14 @@
 
 import json
 import sys
+from contextlib import suppress
 from typing import Any
 
 import pika
+
+ERRORS = (pika.exceptions.AMQPError, OSError)
+# By default, a message that was delivered 20 times without an acknowledgement is dropped.
+ARGUMENTS = {"x-queue-type": "quorum", "x-delivery-limit": -1}
 
 
 class Queues:
@@ -19,7 +24,7 @@ class Queues:
 
     def declare(self, queue: str) -> None:
         if queue not in self.declared:
-            self.channel.queue_declare(queue, durable=True, arguments={"x-queue-type": "quorum"})
+            self.channel.queue_declare(queue, durable=True, arguments=ARGUMENTS)
             self.declared.add(queue)
 
 
@@ -40,19 +45,23 @@ for op in map(json.loads, sys.stdin):
     try:
         queues = queues or Queues()
         queues.declare(queue)
-        outcome, value, delivery = "info", None, None
+        value, delivery = None, None
         if op["f"] == "enqueue":
+            outcome = "info"
             queues.channel.basic_publish("", queue, str(op["value"]), pika.BasicProperties(delivery_mode=2), mandatory=True)
         elif op["f"] == "dequeue":
+            # After an error, the message is not acknowledged, so it must come again. An unknown outcome would excuse its loss.
             delivery, _, body = queues.channel.basic_get(queue)
             value = int(body) if delivery else None
         report(op, type="ok", value=value)
         outcome = "reported"
         if delivery:
             queues.channel.basic_ack(delivery.delivery_tag)
-    except (pika.exceptions.AMQPError, OSError) as error:
+    except ERRORS as error:
         if outcome != "reported":
             report(op, type=outcome, error=type(error).__name__)
-        # The next program has a new connection, and the server delivers again what this one has not acknowledged.
+        # The server delivers again what this connection has not acknowledged.
         if queues:
-            sys.exit(repr(error))
+            with suppress(*ERRORS):
+                queues.connection.close()
+        queues = None
