@@ -133,20 +133,24 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 /// Returns a generator that makes each of `calls` until it succeeds, by all workers in turn, so that retries reach
 /// every node. It gives up a call after 20 attempts, and all of them after 30 seconds without any success.
 pub fn until_ok(calls: impl IntoIterator<Item = Call>) -> UntilOk {
-    UntilOk {
-        waiting: calls
-            .into_iter()
-            .map(|call| (Attempts { call, number: 0, tried: Vec::new() }, Time::ZERO))
-            .collect(),
+    let mut generator = UntilOk {
+        waiting: VecDeque::new(),
         open: BTreeMap::new(),
         failed: Vec::new(),
         last_worker: u32::MAX,
         succeeded: true,
         give_up: None,
-    }
+    };
+    calls.into_iter().for_each(|call| generator.add(call));
+    generator
 }
 
 impl UntilOk {
+    /// Adds a call after those that are waiting.
+    pub(crate) fn add(&mut self, call: Call) {
+        self.waiting.push_back((Attempts { call, number: 0, tried: Vec::new() }, Time::ZERO));
+    }
+
     /// Returns the next free process for a call, in round-robin order of workers; `None` if only workers are free that have
     /// failed to make the call. A node that is down rejects calls at once, so its clients are free most of the time.
     fn next_process(&self, call: &Attempts, context: &Context<'_>) -> Option<ProcessId> {

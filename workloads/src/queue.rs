@@ -49,7 +49,7 @@ fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
     (main, Box::new(DrainAll::default()))
 }
 
-/// Dequeues all elements of every queue, in rounds.
+/// Dequeues all elements of every queue. No queue waits for another, which may never answer.
 #[derive(Default)]
 struct DrainAll {
     keys: BTreeSet<Key>,
@@ -62,7 +62,7 @@ struct DrainAll {
 }
 
 impl DrainAll {
-    /// Dequeues one element of every queue that may have more.
+    /// Begins with every queue that may have elements. The round ends when each of them is empty or was given up.
     fn next_round(&mut self) -> UntilOk {
         self.progress = false;
         until_ok(self.keys.difference(&self.empty).map(|key| Call::Dequeue { key: *key }))
@@ -99,6 +99,8 @@ impl Generator for DrainAll {
                 self.progress |= outcome.is_ok();
                 if *outcome == Outcome::Ok(Reply::Read(None)) {
                     self.empty.extend(key);
+                } else if let (true, Some(key), Some(round)) = (outcome.is_ok(), key, &mut self.round) {
+                    round.add(Call::Dequeue { key });
                 }
             }
             _ => {}
@@ -113,7 +115,7 @@ impl Generator for DrainAll {
 mod tests {
     use super::*;
     use checkers::Verdict::{self, Invalid, Valid};
-    use history::{NodeId, Time, UnknownReason};
+    use history::{NodeId, Time, UnknownReason, Value};
 
     #[test]
     fn an_unknown_outcome_replaces_a_queue_only_if_the_order_is_checked() {
@@ -133,6 +135,30 @@ mod tests {
             keys.len()
         };
         assert_eq!(INFO.levels().into_iter().map(queues).collect::<Vec<_>>(), [10, 1, 1]);
+    }
+
+    #[test]
+    fn a_queue_that_never_answers_does_not_keep_another_from_being_drained() {
+        let (mut drain, node, hanging) = (DrainAll::default(), NodeId(1), Key(0));
+        for key in [hanging, Key(1)] {
+            drain.observe(&Event::Invoke { process: ProcessId(9), node, call: Call::Dequeue { key } });
+        }
+
+        let (mut free, mut replies) =
+            (vec![ProcessId(0), ProcessId(1)], vec![None, Some(Value(8)), Some(Value(7))]);
+        while let GeneratorStep::Call { process, call, .. } =
+            drain.next(&Context { now: Time::ZERO, free: &free, workers: 2, nodes: &[node] })
+        {
+            let hangs = call.key() == Some(hanging);
+            drain.observe(&Event::Invoke { process, node, call });
+            if hangs {
+                free.retain(|other| *other != process);
+            } else {
+                let reply = replies.pop().expect("an empty queue is not asked again");
+                drain.observe(&Event::Complete { process, outcome: Outcome::Ok(Reply::Read(reply)) });
+            }
+        }
+        assert_eq!(replies, []);
     }
 
     #[test]
