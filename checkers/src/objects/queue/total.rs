@@ -271,7 +271,12 @@ mod tests {
             let measure = report.measures.iter().find(|(name, _)| name == "values unaccounted for");
             assert_eq!(measure.map(|(_, count)| count.as_str()), Some(unaccounted), "{text}");
             let told = report.summary.contains(&format!(", {unaccounted} missing but not provably lost"));
-            assert_eq!(told, unaccounted != "0", "{text}: {}", report.summary);
+            assert_eq!(
+                told,
+                report.verdict == Verdict::Valid && unaccounted != "0",
+                "{text}: {}",
+                report.summary
+            );
         }
     }
 }
