@@ -62,6 +62,7 @@ macro_rules! test_args {
                     command: Vec::new(),
                     late_answers: None,
                     disk_model: None,
+                    chosen_defaults: Default::default(),
                 }
             }
         }

@@ -4,7 +4,7 @@ use super::assembly::{Assembly, Simulated};
 use super::{PreparedTest, Reporter, RunResult, Silent};
 use crate::backends::nodes::own_client::{self, Connect};
 use crate::backends::sim::{self, Simulator};
-use crate::spec::{Faults, Target, TestSpec};
+use crate::spec::{DEFAULT_TIME_LIMIT, Faults, Target, TestSpec};
 use cluster::HarnessError;
 use history::{Call, Outcome, Rng};
 use protocols::Protocol;
@@ -87,7 +87,9 @@ impl Test {
     /// Sets the duration of the main phase.
     #[must_use]
     pub fn time_limit(self, limit: Duration) -> Test {
-        self.with(|spec| spec.time_limit = limit)
+        self.with(|spec| {
+            (spec.time_limit, spec.chosen_defaults.time_limit) = (limit, limit == DEFAULT_TIME_LIMIT)
+        })
     }
 
     /// Sets the seed of all random choices.

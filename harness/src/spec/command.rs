@@ -1,6 +1,9 @@
 //! Builds the command line that repeats a run.
 
-use super::{Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, Faults, Input, Operations, Target, TestSpec};
+use super::{
+    Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Input, Operations, Target,
+    TestSpec,
+};
 use crate::backends::interface::Words;
 use std::path::Path;
 use std::time::Duration;
@@ -33,6 +36,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         concurrency,
         rate,
         time_limit,
+        chosen_defaults,
         nemesis_interval,
         disk_model,
         timeout,
@@ -59,8 +63,12 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.span("--lease", *lease, usual(500, *swarm));
     words.if_some("--nodes", *nodes);
     words.if_some("--concurrency", concurrency.as_deref().filter(|n| *swarm || *n != DEFAULT_CONCURRENCY));
-    words.unless("--rate", *rate, DEFAULT_RATE);
-    words.span("--time-limit", Some(*time_limit), Some(30_000));
+    words.if_some("--rate", Some(*rate).filter(|rate| chosen_defaults.rate || *rate != DEFAULT_RATE));
+    words.span(
+        "--time-limit",
+        Some(*time_limit),
+        usual(DEFAULT_TIME_LIMIT.as_millis(), chosen_defaults.time_limit),
+    );
     words.span("--nemesis-interval", *nemesis_interval, usual(5_000, *swarm));
     words.span("--timeout", *timeout, usual(1_000, *swarm));
     words.span("--late-answers", *late_answers, usual(0, *swarm));
@@ -84,10 +92,10 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.0
 }
 
-/// Returns the default of an option, in milliseconds, with which it can be left out; `None` with `--swarm`, since the seed
-/// would choose a value then.
-fn usual(ms: u128, swarm: bool) -> Option<u128> {
-    (!swarm).then_some(ms)
+/// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a scenario
+/// could replace it then.
+fn usual(ms: u128, could_be_replaced: bool) -> Option<u128> {
+    (!could_be_replaced).then_some(ms)
 }
 
 /// Joins arguments to one line that can be pasted into a shell, with quotation marks where they are needed.
@@ -165,9 +173,9 @@ mod tests {
          --time-limit 90s --nemesis-interval 1500ms --timeout 2s --late-answers 5s --nemesis partition:ring,kill@new-leader \
          --bug stale-local-reads --snapshot-every 50 --black-box --no-heal --fail-fast=false --allow-missing \
          --store a␣place/b --time-budget 5m --keep-data",
-        // With --swarm, defaults must be repeated too.
+        // With --swarm or a scenario, defaults must be repeated too.
         "raft --nemesis-file it's␣mine.toml --swarm --fail-fast --concurrency 2n --timeout 1s --lease 500ms \
-         --nemesis-interval 5s",
+         --nemesis-interval 5s --rate 200 --time-limit 30s",
         "./kv.toml --client-option isolation=serializable --on docker --image kv:latest --set a=b␣c",
         "raft --on docker --docker-command podman --static-binary /opt/tribunal --containers a,b,c --plan \
          plan.json --operations operations.json",

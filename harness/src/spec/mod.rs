@@ -49,6 +49,9 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The default rate, in operations per second.
 pub const DEFAULT_RATE: f64 = 200.0;
 
+/// The default duration of the main phase.
+pub(crate) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(30);
+
 /// The default directory in which each run gets a directory of its own.
 pub const STORE: &str = "store";
 
@@ -106,6 +109,9 @@ pub struct TestSpec {
     pub retry: bool,
     /// The duration of the main phase.
     pub time_limit: Duration,
+    /// Whether `rate` and `time_limit` have their defaults by the user's choice.
+    #[serde(default, skip_serializing_if = "ChosenDefaults::is_empty")]
+    pub(crate) chosen_defaults: ChosenDefaults,
     /// The faults to inject.
     pub faults: Faults,
     /// The average duration of a fault, and of the pause before the next fault of its kind.
@@ -136,6 +142,19 @@ pub struct TestSpec {
     pub keep_data: bool,
 }
 
+/// The options without a `None` for which the user has given just the default. A scenario does not replace these.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ChosenDefaults {
+    pub rate: bool,
+    pub time_limit: bool,
+}
+
+impl ChosenDefaults {
+    fn is_empty(&self) -> bool {
+        *self == ChosenDefaults::default()
+    }
+}
+
 impl TestSpec {
     /// Describes the test that `tribunal test SYSTEM` runs.
     pub fn new(system: impl Into<String>) -> TestSpec {
@@ -161,7 +180,8 @@ impl TestSpec {
             timeout: None,
             late_answers: None,
             retry: false,
-            time_limit: Duration::from_secs(30),
+            time_limit: DEFAULT_TIME_LIMIT,
+            chosen_defaults: ChosenDefaults::default(),
             faults: Faults::Default,
             nemesis_interval: None,
             disk_model: None,

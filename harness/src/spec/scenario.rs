@@ -1,6 +1,6 @@
 //! Scenarios of a definition: which of them a sweep runs, and what the seed draws for a test of one.
 
-use super::{DEFAULT_RATE, Setting, TestSpec, TxnLength};
+use super::{DEFAULT_RATE, DEFAULT_TIME_LIMIT, Setting, TestSpec, TxnLength};
 use cluster::HarnessError;
 use history::{Rng, typed};
 use linux::virtual_time::Supervisor;
@@ -48,7 +48,7 @@ pub fn draw(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSp
     Ok(spec)
 }
 
-/// Gives an option this value, unless the test has another than the default.
+/// Gives an option this value, unless the user has chosen one.
 fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> {
     fn number<N: std::str::FromStr>(text: &str) -> Result<N, String> {
         text.parse().map_err(|_| format!("{text:?} is no suitable number"))
@@ -71,8 +71,8 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
         "disk-model" => {
             open(&mut spec.disk_model, serde_json::from_value(text.into()).map_err(|why| why.to_string())?)
         }
-        "rate" if spec.rate == DEFAULT_RATE => spec.rate = number(text)?,
-        "time-limit" if spec.time_limit == TestSpec::new("").time_limit => {
+        "rate" if spec.rate == DEFAULT_RATE && !spec.chosen_defaults.rate => spec.rate = number(text)?,
+        "time-limit" if spec.time_limit == DEFAULT_TIME_LIMIT && !spec.chosen_defaults.time_limit => {
             spec.time_limit = nemesis::duration(text)?
         }
         "rate" | "time-limit" => {}
@@ -144,6 +144,21 @@ mod tests {
             drawn(given.clone(), "single", 1).unwrap(),
             TestSpec { time_limit: Duration::from_secs(5), ..given }
         );
+    }
+
+    #[test]
+    fn a_given_option_stays_also_if_it_is_the_default() {
+        let of =
+            |spec| drawn(spec, "single", 1).map(|it| (it.rate == 200.0, it.time_limit.as_secs())).unwrap();
+        let typed = |words: &[&str]| crate::cli::spec_of_words(&[&["a"], words].concat());
+        assert_eq!(of(typed(&[])), (false, 5));
+        assert_eq!(of(typed(&["--rate", "200"])), (true, 5));
+        assert_eq!(of(typed(&["--time-limit=0.5m"])), (false, 30));
+        assert_eq!(of(crate::Test::new("a").time_limit(DEFAULT_TIME_LIMIT).spec), (false, 30));
+
+        // Sweeps, virtual machines and replays get the test as JSON.
+        let stored = serde_json::to_string(&typed(&["--rate", "200", "--time-limit", "30s"])).unwrap();
+        assert_eq!(of(serde_json::from_str(&stored).unwrap()), (true, 30));
     }
 
     #[test]

@@ -54,6 +54,7 @@ impl TestArgs {
             concurrency,
             rate,
             time_limit,
+            chosen_defaults,
             nemesis_interval,
             timeout,
             retry,
@@ -81,7 +82,7 @@ impl TestArgs {
             faults: faults(plan, nemesis_file, nemesis),
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
-            time_budget, store, keep_data, command, late_answers, disk_model,
+            time_budget, store, keep_data, command, late_answers, disk_model, chosen_defaults,
         };
         spec
     }

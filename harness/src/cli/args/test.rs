@@ -3,8 +3,9 @@
 use super::commands::{self, Command, Output};
 use super::targets::{InfrastructureArgs, MachineArgs, TargetName, TargetOptions};
 use super::{DEFAULT_RATE, STORE, TxnLength, store};
-use crate::spec::{Branch, passwords};
-use clap::Arg;
+use crate::spec::{Branch, ChosenDefaults, DEFAULT_TIME_LIMIT, passwords};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches};
 use linux::disk::internal::DiskModel;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -29,6 +30,9 @@ use workloads::KeyDistribution;
 pub struct TestArgs {
     /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or manifests of Kubernetes
     pub system: String,
+    // It must come before the options that it looks at, because clap removes each from the matches when it reads it.
+    #[command(flatten)]
+    pub chosen_defaults: ChosenDefaults,
     /// Change the setting KEY in the `[settings]` section of the system's definition, or one of a protocol, to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::setting, help_heading = "System", hide_short_help = true)]
     pub set: Vec<String>,
@@ -197,6 +201,31 @@ impl TestArgs {
     /// Returns the options of all targets.
     pub fn target_options(&self) -> TargetOptions {
         TargetOptions { machine: self.machine.clone(), infrastructure: self.infrastructure.clone() }
+    }
+}
+
+impl clap::FromArgMatches for ChosenDefaults {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<ChosenDefaults, clap::Error> {
+        let is_typed = |id| matches.value_source(id) == Some(ValueSource::CommandLine);
+        Ok(ChosenDefaults {
+            rate: is_typed("rate") && matches.get_one("rate") == Some(&DEFAULT_RATE),
+            time_limit: is_typed("time_limit") && matches.get_one("time_limit") == Some(&DEFAULT_TIME_LIMIT),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        ChosenDefaults::from_arg_matches(matches).map(|chosen| *self = chosen)
+    }
+}
+
+// It has no options of its own.
+impl clap::Args for ChosenDefaults {
+    fn augment_args(command: clap::Command) -> clap::Command {
+        command
+    }
+
+    fn augment_args_for_update(command: clap::Command) -> clap::Command {
+        command
     }
 }
 
