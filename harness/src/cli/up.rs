@@ -76,7 +76,7 @@ fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessErro
         || crate::spec::programs::is_program(&spec.system)
         || matches!(setup::system(&spec)?, SystemSpec::Protocol(_))
     {
-        return refused("that needs a system with a definition, on netns, local, docker or ssh");
+        return refused("that needs a system with a definition, on netns, local, docker, kubernetes or ssh");
     }
     let workload = spec.workload.clone().or_else(|| Some(workloads::own::NONE.to_owned()));
     let faults = Faults::Plan(Input::Value(nemesis::Plan::default()));

@@ -251,7 +251,7 @@ impl FaultPlanner<'_> {
         if intent.is_some_and(|intent| intent.named_ends().contains(&End::Clients))
             && !properties.cuts_client_links
         {
-            return Err("links of clients can be cut only with --on netns, docker or vm, and for servers with --on sim".to_owned());
+            return Err("links of clients can be cut only with --on netns, docker, kubernetes or vm, and for servers with --on sim".to_owned());
         }
         Ok(())
     }
