@@ -1,8 +1,8 @@
 //! Builds the command line that repeats a run.
 
 use super::{
-    Branch, DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Input, Operations, Target,
-    TestSpec,
+    Branch, ChosenDefaults, DEFAULT_CONCURRENCY, DEFAULT_RATE, DEFAULT_TIME_LIMIT, Faults, Input, Operations,
+    Target, TestSpec,
 };
 use crate::backends::interface::Words;
 use std::path::Path;
@@ -63,12 +63,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.span("--lease", *lease, usual(500, *swarm));
     words.if_some("--nodes", *nodes);
     words.if_some("--concurrency", concurrency.as_deref().filter(|n| *swarm || *n != DEFAULT_CONCURRENCY));
-    words.if_some("--rate", Some(*rate).filter(|rate| chosen_defaults.rate || *rate != DEFAULT_RATE));
-    words.span(
-        "--time-limit",
-        Some(*time_limit),
-        usual(DEFAULT_TIME_LIMIT.as_millis(), chosen_defaults.time_limit),
-    );
+    words.pace(*rate, *time_limit, *chosen_defaults);
     words.span("--nemesis-interval", *nemesis_interval, usual(5_000, *swarm));
     words.span("--timeout", *timeout, usual(1_000, *swarm));
     words.span("--late-answers", *late_answers, usual(0, *swarm));
@@ -116,6 +111,11 @@ impl Words {
             add_others(self);
             on.backend().add_words(self);
         }
+    }
+
+    fn pace(&mut self, rate: f64, time_limit: Duration, chosen: ChosenDefaults) {
+        self.if_some("--rate", (chosen.rate || rate != DEFAULT_RATE).then_some(rate));
+        self.span("--time-limit", Some(time_limit), usual(DEFAULT_TIME_LIMIT.as_millis(), chosen.time_limit));
     }
 
     fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
