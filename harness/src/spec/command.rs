@@ -62,10 +62,11 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.if_some("--txn-length", *txn_length);
     words.span("--lease", *lease, usual(500, *swarm));
     words.if_some("--nodes", *nodes);
-    words.if_some("--concurrency", concurrency.as_deref().filter(|n| *swarm || *n != DEFAULT_CONCURRENCY));
+    let drawn = *swarm || chosen_defaults.others;
+    words.if_some("--concurrency", concurrency.as_deref().filter(|n| drawn || *n != DEFAULT_CONCURRENCY));
     words.pace(*rate, *time_limit, *chosen_defaults);
-    words.span("--nemesis-interval", *nemesis_interval, usual(5_000, *swarm));
-    words.span("--timeout", *timeout, usual(1_000, *swarm));
+    words.span("--nemesis-interval", *nemesis_interval, usual(5_000, drawn));
+    words.span("--timeout", *timeout, usual(1_000, drawn));
     words.span("--late-answers", *late_answers, usual(0, *swarm));
     words.files(faults, operations.as_ref());
     words.if_some("--nemesis", faults.list());
@@ -82,9 +83,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.flag("--delay-threads", *delay_threads);
     words.unless("--store", store.display().to_string(), "store".to_owned());
     words.span("--time-budget", Some(*time_budget), Some(60_000));
-    words.flag("--", !command.is_empty());
-    words.0.extend_from_slice(command);
-    words.0
+    words.ending_with(command)
 }
 
 /// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a scenario
@@ -111,6 +110,12 @@ impl Words {
             add_others(self);
             on.backend().add_words(self);
         }
+    }
+
+    fn ending_with(mut self, command: &[String]) -> Vec<String> {
+        self.flag("--", !command.is_empty());
+        self.0.extend_from_slice(command);
+        self.0
     }
 
     fn pace(&mut self, rate: f64, time_limit: Duration, chosen: ChosenDefaults) {

@@ -109,7 +109,7 @@ pub struct TestSpec {
     pub retry: bool,
     /// The duration of the main phase.
     pub time_limit: Duration,
-    /// Whether `rate` and `time_limit` have their defaults by the user's choice.
+    /// The options that have their defaults by choice.
     #[serde(default, skip_serializing_if = "ChosenDefaults::is_empty")]
     pub(crate) chosen_defaults: ChosenDefaults,
     /// The faults to inject.
@@ -142,11 +142,15 @@ pub struct TestSpec {
     pub keep_data: bool,
 }
 
-/// The options without a `None` for which the user has given just the default. A scenario does not replace these.
+/// The options that count as chosen even if they have their default. A scenario does not replace these, and the command that repeats
+/// the run has them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct ChosenDefaults {
     pub rate: bool,
     pub time_limit: bool,
+    /// Those of a scenario's other options that are not `None`.
+    pub others: bool,
 }
 
 impl ChosenDefaults {

@@ -30,6 +30,7 @@ pub fn draw(mut spec: TestSpec, system: &SystemSpec, seed: u64) -> Result<TestSp
     let value =
         |name: &str, range: &SettingRange| range.draw(&mut Rng::new(seed).split("scenario").split(name));
 
+    spec.chosen_defaults.others = true;
     for (name, range) in &scenario.options {
         let refused =
             |why| HarnessError::new(format!("use `options.{name}` of the scenario {}", scenario.name), why);
@@ -140,10 +141,9 @@ mod tests {
 
         let given =
             TestSpec { nodes: Some(3), rate: 7.0, set: vec![Setting::new("sync=x")], ..TestSpec::new("a") };
-        assert_eq!(
-            drawn(given.clone(), "single", 1).unwrap(),
-            TestSpec { time_limit: Duration::from_secs(5), ..given }
-        );
+        let filled = drawn(given.clone(), "single", 1).unwrap();
+        let (time_limit, chosen_defaults) = (Duration::from_secs(5), filled.chosen_defaults);
+        assert_eq!(filled, TestSpec { time_limit, chosen_defaults, ..given });
     }
 
     #[test]
@@ -159,6 +159,27 @@ mod tests {
         // Sweeps, virtual machines and replays get the test as JSON.
         let stored = serde_json::to_string(&typed(&["--rate", "200", "--time-limit", "30s"])).unwrap();
         assert_eq!(of(serde_json::from_str(&stored).unwrap()), (true, 30));
+    }
+
+    #[test]
+    fn the_repeated_command_gives_the_same_test_whichever_default_was_given() {
+        let text = "name = 'a'
+            settings.scenario = 'all'
+            process = [{ name = 'a', start = ['a'] }]
+            [[scenario]]
+            name = 'all'
+            options = { rate = 9, concurrency = 3, timeout = '5s', time_limit = '2s', nemesis_interval = '1s' }";
+        let system = SystemSpec::Defined(Arc::new(Description::parse(text, None).unwrap()));
+        let test = |words: &[&str]| draw(crate::cli::spec_of_words(words), &system, 1).unwrap();
+
+        for given in
+            ["--rate=200", "--concurrency=2n", "--timeout=1s", "--time-limit=30s", "--nemesis-interval=5s"]
+        {
+            let first = test(&["a", given]);
+            assert_ne!(first, test(&["a"]), "{given}");
+            let repeated = crate::spec::command::words(&first);
+            assert_eq!(test(&Vec::from_iter(repeated[1..].iter().map(String::as_str))), first, "{given}");
+        }
     }
 
     #[test]

@@ -210,6 +210,7 @@ impl clap::FromArgMatches for ChosenDefaults {
         Ok(ChosenDefaults {
             rate: is_typed("rate") && matches.get_one("rate") == Some(&DEFAULT_RATE),
             time_limit: is_typed("time_limit") && matches.get_one("time_limit") == Some(&DEFAULT_TIME_LIMIT),
+            others: false,
         })
     }
 
