@@ -290,7 +290,7 @@ impl<'r, W: Write> Run<'r, W> {
             self.enter(Phase::Heal)?;
             self.heal(self.config.heal * SLOWEST_INJECTION)?;
         }
-        self.await_late_answers()?;
+        self.await_open_calls()?;
         self.await_last_faults()?;
 
         if self.goes_on(Phase::Final) {
@@ -658,10 +658,13 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Waits until the calls that may be answered late have completed, so that the final reads come after them.
-    fn await_late_answers(&mut self) -> Result<(), HarnessError> {
+    /// Waits for the calls that the final reads must follow: those that may be answered late, and the user's own operations.
+    /// Tribunal's checkers allow for other calls that overlap a final read, but the user's checks need not.
+    fn await_open_calls(&mut self) -> Result<(), HarnessError> {
         let limit = self.cluster.now() + self.config.timeout + self.late.patience + Duration::from_secs(1);
-        while !self.late.is_empty() && self.cluster.now() < limit && self.goes_on(Phase::Heal) {
+        let has_own_call = |worker: &Worker| matches!(worker.open, Some(CallName::Own(_)));
+        let is_waiting = |run: &Self| !run.late.is_empty() || run.workers.iter().any(has_own_call);
+        while is_waiting(self) && self.cluster.now() < limit && self.goes_on(Phase::Heal) {
             self.receive_events(limit)?;
         }
         Ok(())

@@ -12,7 +12,8 @@ use std::rc::Rc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tribunal::run::{EndReason, Run, RunConfig, RunSummary};
-use workloads::Settings;
+use workloads::own::OwnWorkload;
+use workloads::{Settings, Workload};
 
 /// A history file in memory that tests can read while it is written, with limited space.
 #[derive(Debug, Clone, Default)]
@@ -54,7 +55,8 @@ struct MockCluster {
     unwritten: usize,
     /// Selects the faults that fail.
     fails: fn(&Fault) -> bool,
-    /// The results that are not reported yet, with their times. A rollback delays itself and all later faults.
+    /// The results that are not reported yet, with their times. A rollback delays itself and all later faults, and
+    /// the user's own operations are slow.
     queue: VecDeque<(Time, ClusterEvent)>,
 }
 
@@ -96,7 +98,11 @@ impl Cluster for MockCluster {
             Call::Read { .. } => Reply::Read(None),
             _ => Reply::Done,
         };
-        self.arrivals.push_back(ClusterEvent::Completed { process, outcome: Outcome::Ok(reply) });
+        let completed = ClusterEvent::Completed { process, outcome: Outcome::Ok(reply) };
+        match call.as_own() {
+            Some(_) => self.queue.push_back((self.now + Duration::from_millis(300), completed)),
+            None => self.arrivals.push_back(completed),
+        }
         Ok(())
     }
 
@@ -133,7 +139,7 @@ impl Cluster for MockCluster {
         let result = is_due.then(|| self.queue.pop_front()).flatten().map(|(_, result)| result);
         let arrival = result.or_else(|| self.arrivals.pop_front());
         if arrival.is_none() {
-            self.now = self.now.max(until);
+            self.now = self.now.max(self.queue.front().map_or(until, |(due, _)| until.min(*due)));
         }
         Ok(arrival)
     }
@@ -155,14 +161,26 @@ fn follow_on_mock(
     room: Option<usize>,
     fails: fn(&Fault) -> bool,
 ) -> (MockCluster, RunSummary, Vec<Fault>) {
+    let workload = workloads::lookup("register")
+        .and_then(|entry| entry.workload(&settings(), None, Rng::new(1)))
+        .expect("there are registers");
+    run_workload_on_mock(workload, plan, room, fails)
+}
+
+fn settings() -> Settings {
+    Settings { rate: Some(50.0), time_limit: Duration::from_secs(4), ..Settings::default() }
+}
+
+fn run_workload_on_mock(
+    mut workload: Workload,
+    plan: &str,
+    room: Option<usize>,
+    fails: fn(&Fault) -> bool,
+) -> (MockCluster, RunSummary, Vec<Fault>) {
     let journal = Journal { room, ..Journal::default() };
     let (made, arrivals, queue) = (Vec::new(), VecDeque::new(), VecDeque::new());
     let mut mock =
         MockCluster { journal: journal.clone(), now: Time::ZERO, arrivals, made, unwritten: 0, fails, queue };
-    let settings = Settings { rate: Some(50.0), time_limit: Duration::from_secs(4), ..Settings::default() };
-    let mut workload = workloads::lookup("register")
-        .and_then(|entry| entry.workload(&settings, None, Rng::new(1)))
-        .expect("there are registers");
     let second = Duration::from_secs(1);
     let config = RunConfig {
         concurrency: 2,
@@ -281,6 +299,25 @@ fn the_final_reads_wait_for_faults_that_have_queued_up() {
         let results = before_final.filter(|event| matches!(event, Event::Injected { .. })).count();
         assert_eq!((results, written.len()), (seconds.len() + 3, seconds.len() + 3));
     }
+}
+
+#[test]
+fn own_final_operations_wait_for_those_of_the_main_phase() {
+    let section = r#"{"final": ["list"], "operations": {"put": {"item": "unique"}, "list": {"weight": 0}}}"#;
+    let own: OwnWorkload = serde_json::from_str(section).unwrap();
+    let workload = own.workload("items", &settings(), &Rng::new(1)).unwrap();
+    let (mock, summary, _) = run_workload_on_mock(workload, "[]", None, |_| false);
+    assert_eq!(summary.end_reason, EndReason::Complete);
+
+    let history = jsonl::read(&mock.journal.bytes.borrow()[..]).unwrap().history;
+    let events = Vec::from_iter(history.entries().iter().map(|entry| &entry.event));
+    let calls_and_results_after = |phase| {
+        let after = || events.iter().skip_while(move |event| ***event != Event::Phase(phase));
+        let calls = after().filter(|event| matches!(event, Event::Invoke { .. })).count();
+        (calls, after().filter(|event| matches!(event, Event::Complete { .. })).count())
+    };
+    assert!(calls_and_results_after(Phase::Heal).1 > 1, "a put is open at the end of the main phase");
+    assert_eq!(calls_and_results_after(Phase::Final), (1, 1));
 }
 
 #[test]
