@@ -376,6 +376,14 @@ fn soak_every_bug_is_found_and_runs_without_it_are_valid() {
 }
 
 #[test]
+fn a_run_has_a_verdict_also_if_a_bug_has_removed_stable_entries() {
+    let store = tempfile::TempDir::new().unwrap();
+    let line = "test primary-backup --on sim --bug backup-forgets-epoch --swarm --black-box --seed 7004";
+    let ended = crate::test_program::run(&Vec::from_iter(line.split(' ')), store.path());
+    assert!(matches!(ended.code, Some(0..=2)), "{}", ended.transcript());
+}
+
+#[test]
 fn lease_reads_are_valid_with_accurate_clocks() {
     let time = Duration::from_secs(tiers::scaled(10, 60));
     each_seed(1..=tiers::scaled(1, 30), |seed| {

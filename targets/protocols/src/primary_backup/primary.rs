@@ -103,7 +103,8 @@ impl<const SYNC: bool> PrimaryBackup<SYNC> {
     /// Accepts a change. While earlier changes are being replicated, new ones are collected and then sent together,
     /// so that few changes are in doubt if a node fails.
     pub(super) fn write(&mut self, now: Time, id: RequestId, call_id: CallId, call: Call, out: &mut Output) {
-        let (waiting, limit) = (self.log.end() - self.log.stable, self.silence_limit());
+        // With a planted bug, a deposed primary can have cut this log below its stable part.
+        let (waiting, limit) = (self.log.end().saturating_sub(self.log.stable), self.silence_limit());
         let continues = self.has(Bug::SilentBackupLeftOut);
         let RoleState::Primary(primary) = &mut self.role else { return };
         // A definite failure ("nothing was done, now or before") would be wrong, because this may be a retry.
