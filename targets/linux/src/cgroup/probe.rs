@@ -58,11 +58,12 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
             let stats = applied.stats()?;
             Ok(stats.usage as usize >= MEMORY / 2 && stats.most < u64::MAX)
         })?,
-        Limit::Freeze => {
+        // The kernel reports a process as frozen before it has left its processor and the last of its time is counted.
+        Limit::Freeze => soon(|| {
             let before = busy.time();
             sleep(STILL);
-            applied.stats()?.frozen && busy.time() == before
-        }
+            Ok(applied.stats()?.frozen && busy.time() == before)
+        })?,
     };
     applied.release()?;
     let before = busy.time();

@@ -94,13 +94,25 @@ fn a_frozen_process_does_not_run_in_either_version() {
         let mut limit =
             AppliedLimit::in_hierarchy(&hierarchy, &name("freeze"), &[busy.id()], Limit::Freeze).unwrap();
         assert!(limit.stats().unwrap().frozen);
-        let before = ticks(&busy);
-        std::thread::sleep(Duration::from_millis(100));
-        assert_eq!(ticks(&busy), before);
+        // The last of its time may be counted after it is reported as frozen.
+        let before = ticks(&busy) + 2;
+        std::thread::sleep(Duration::from_millis(300));
+        assert!(ticks(&busy) <= before);
         limit.release().unwrap();
         soon(|| ticks(&busy) > before);
         ended(busy);
     }
+}
+
+/// The probes compete for the processors, so that some of their processes are reported as frozen while they still wait for one.
+#[test]
+#[ignore = "real: needs root and control groups"]
+fn the_freezer_is_found_to_work_on_a_busy_machine() {
+    std::thread::scope(|scope| {
+        for prober in 0..4 {
+            scope.spawn(move || (0..25).for_each(|_| require(&format!("busy{prober}"), Limit::Freeze)));
+        }
+    });
 }
 
 #[test]
