@@ -30,7 +30,8 @@ means that the protocol does not support the operations of the workload. `just r
 
 const BUGS: &str = "# Known bugs
 
-`--bug NAME` enables one of these in the reference node. This page is generated from the code: `just renew-outputs`.
+`--bug NAME` enables one of these in the reference node. `tribunal list bugs` also prints the source of each: the report of a real
+bug, or the rule of a paper that it breaks. This page is generated from the code: `just renew-outputs`.
 ";
 
 const DETECTED: &str = "
@@ -86,19 +87,15 @@ fn bugs() -> String {
     for protocol in PROTOCOLS {
         let own: Vec<&Bug> = Bug::ALL.iter().filter(|bug| bug.protocols() == [protocol.name]).collect();
         if !own.is_empty() {
-            let _ =
-                write!(page, "\n## Bugs of {}\n\n| Bug | Effect | Source |\n|---|---|---|\n", protocol.name);
+            let _ = write!(page, "\n## Bugs of {}\n\n| Bug | Effect |\n|---|---|\n", protocol.name);
         }
         for bug in own {
-            let _ = writeln!(page, "| `{bug}` | {} | {} |", bug.about(), bug.cite());
+            let _ = writeln!(page, "| `{bug}` | {} |", bug.about());
         }
     }
-    page.push_str(
-        "\n## Bugs of several protocols\n\n| Bug | Protocols | Effect | Source |\n|---|---|---|---|\n",
-    );
+    page.push_str("\n## Bugs of several protocols\n\n| Bug | Protocols | Effect |\n|---|---|---|\n");
     for bug in Bug::ALL.iter().filter(|bug| bug.protocols().len() > 1) {
-        let _ =
-            writeln!(page, "| `{bug}` | {} | {} | {} |", bug.protocols().join(", "), bug.about(), bug.cite());
+        let _ = writeln!(page, "| `{bug}` | {} | {} |", bug.protocols().join(", "), bug.about());
     }
     page
 }
