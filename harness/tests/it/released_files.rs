@@ -1,9 +1,10 @@
-//! The files of the releases 5cec74d6 and 4db06a49 are still read with their meaning. The samples are in `harness/tests/released`,
+//! The files of the releases 5cec74d6, 4db06a49 and 969d79cd are still read with their meaning. The samples are in `harness/tests/released`,
 //! and never change.
 //!
 //! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml` and the directories. The
 //! other definitions are files of these commits. The remaining samples are the examples of their manuals and tests; in `plan.json`
-//! of 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times.
+//! of 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times. The program of 969d79cd has written
+//! the run `kv`.
 
 use crate::test_program::run;
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
@@ -196,4 +197,67 @@ fn the_messages_of_maelstrom_nodes_are_read() {
 
     assert_eq!((records[2].src, records[2].dest), ("c1", "n0"));
     assert!(records[2].body.get().contains("Please echo 1"));
+}
+
+#[test]
+fn a_run_of_a_scenario_keeps_its_evidence_traffic_and_cause() {
+    use base64::Engine;
+    use std::io::Read;
+
+    let store = TempDir::new().unwrap();
+    let copy = copied("969d79cd/kv", &store);
+    let checked = run(&["check", &copy], store.path());
+    for part in [
+        "digest bb528a0d515702594881abb63098d0b7",
+        "kill 1 installed; request 1 installed",
+        "stale read",
+        "scenario=forgetful",
+    ] {
+        assert!(checked.out.contains(part), "{part}: {}", checked.transcript());
+    }
+
+    let page = fs::read_to_string(Path::new(&copy).join("report.html")).unwrap();
+    let packed = page.split("application/octet-stream\">").nth(1).unwrap().split('<').next().unwrap();
+    let mut data = Vec::new();
+    flate2::read::GzDecoder::new(&base64::prelude::BASE64_STANDARD.decode(packed).unwrap()[..])
+        .read_to_end(&mut data)
+        .unwrap();
+    let shown: serde_json::Value =
+        serde_json::Deserializer::from_slice(&data[4..]).into_iter().next().unwrap().unwrap();
+    assert_eq!(
+        (&shown["hits"][0]["request"], &shown["traffic"][0]["connects"]),
+        (&"GET /0".into(), &17.into())
+    );
+    assert!(shown["cause"].to_string().contains("3.968"), "{}", shown["cause"]);
+
+    // The run had only `PATH`.
+    let changes = maelstrom::environment_changes(Path::new(&copy), false);
+    assert!(changes.as_ref().is_some_and(|it| it.contains("new")), "{changes:?}");
+}
+
+#[test]
+fn the_notation_of_faults_is_read_in_plans_and_nemesis_files() {
+    let plan = Plan::read(&text("969d79cd/kv/plan.json"), 1).unwrap();
+    assert_eq!(Vec::from_iter(plan.0.iter().map(|step| step.intent.is_repair())), [false, true, false, true]);
+
+    let store = TempDir::new().unwrap();
+    let file = sample("969d79cd/nemesis.toml").display().to_string();
+    let ended = run(
+        &[
+            "test",
+            "raft",
+            "--on",
+            "sim",
+            "--seed",
+            "1",
+            "--rate",
+            "5",
+            "--time-limit",
+            "20s",
+            "--nemesis-file",
+            &file,
+        ],
+        store.path(),
+    );
+    assert!(ended.code == Some(0) && ended.out.contains("VALID under "), "{}", ended.transcript());
 }
