@@ -39,7 +39,6 @@ lint:
     for crate in targets/systems/examples/*/Cargo.toml; do cargo fmt --check --manifest-path $crate && cargo clippy --manifest-path $crate --target-dir target/examples -- -D warnings || exit; done
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
     cargo deny check --hide-inclusion-graph bans licenses sources
-    test -z "$("$(go env GOROOT)/bin/gofmt" -d harness/benches/porcupine.go | tee /dev/stderr)"
     actionlint
     scripts/lint-scripts
     just book
