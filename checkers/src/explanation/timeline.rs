@@ -3,8 +3,9 @@
 use crate::Anomaly;
 use crate::explanation::phrase;
 use crate::explanation::picture::{LETTER, LINE, begin, escaped, fitted, folded, write_lines};
+use crate::run::faults::fault_requests;
 use history::internal::Kind;
-use history::{Call, Event, EventNumber, Fault, History, Injection, Op, Outcome, ProcessId, Reply};
+use history::{Call, EventNumber, History, Op, Outcome, ProcessId, Reply};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -193,13 +194,12 @@ fn faults(history: &History, drawn: &[usize], named: &[usize]) -> Vec<String> {
     let (Some(first), Some(last)) = (events().min(), last) else { return Vec::new() };
     let mut force: BTreeMap<Kind, String> = BTreeMap::new();
     let mut lines = Vec::new();
-    for (index, entry) in history.entries().iter().enumerate().take(last + 1) {
-        let Event::Injected { fault, result } = &entry.event else { continue };
-        if matches!(**result, Injection::Skipped(_)) {
-            continue;
-        }
-        let line = format!("{}  {}", entry.time, Fault::to_string(fault));
-        if index >= first {
+    // A fault is in force from its request on. Its evidence can come much later, even after the anomaly.
+    for request in fault_requests(history).iter().filter(|it| it.requested_at <= last && !it.is_skipped()) {
+        let (fault, begin) = (request.fault, request.requested_at);
+        let line = format!("{}  {fault}", history.entries()[begin].time);
+        let is_pending_repair = fault.is_repair() && request.result.is_none_or(|(done, _)| done >= first);
+        if begin >= first || is_pending_repair {
             lines.push(line);
         } else if fault.is_repair() {
             force.remove(&Kind::of(fault));
