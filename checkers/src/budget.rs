@@ -1,6 +1,16 @@
 //! Limits on time and memory for a check.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
+
+/// The steps that one explanation may take. A step is about one move of a search, or one look at an operation or dependency.
+const EXPLANATION_STEPS: usize = 4 << 20;
+
+thread_local! {
+    /// The steps that are left for the explanation on which this thread works; `None` if it works on none. `Budget` is released,
+    /// and cannot get a field for them.
+    static STEPS_LEFT: Cell<Option<usize>> = const { Cell::new(None) };
+}
 
 /// Time and memory limits of a check. A checker that reaches one of them returns the verdict `unknown`. The time begins
 /// when the budget is created: create one for each check, or use [`Checker::report`](crate::Checker::report).
@@ -33,8 +43,33 @@ impl Budget {
     /// Returns whether the deadline has passed, so that the check must stop. This reads the system clock, so call it
     /// only every few thousand steps.
     pub fn is_over(&self) -> bool {
-        Instant::now() >= self.deadline
+        STEPS_LEFT.get() == Some(0) || Instant::now() >= self.deadline
     }
+
+    /// Does work that only improves the explanation of a verdict. Its budget is over after a fixed number of steps, so that the
+    /// result does not depend on the speed of the machine. A step of a user's own model can take any time, so it also ends
+    /// after a quarter of the time that is left.
+    pub(crate) fn for_explanation<T>(&self, work: impl FnOnce(&Budget) -> T) -> T {
+        struct Restore(Option<usize>);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                STEPS_LEFT.set(self.0);
+            }
+        }
+
+        let _outer = Restore(STEPS_LEFT.replace(Some(EXPLANATION_STEPS)));
+        work(&self.at_most(self.left() / 4, self.bytes))
+    }
+}
+
+/// Counts steps against the explanation on which this thread works, if there is one.
+pub(crate) fn spend(steps: usize) {
+    STEPS_LEFT.set(STEPS_LEFT.get().map(|left| left.saturating_sub(steps)));
+}
+
+/// Returns whether this thread counts its steps. Other threads would not, so it must do its work alone.
+pub(crate) fn counts_steps() -> bool {
+    STEPS_LEFT.get().is_some()
 }
 
 /// Returns the instant at which `time` has passed from now on, or one in the distant future if no clock gets that far.
@@ -63,5 +98,19 @@ mod tests {
             assert_eq!(budget.at_most(Duration::ZERO, 1).left(), Duration::ZERO);
             assert_eq!(Budget::new(Duration::ZERO, 1).at_most(time, 1).left(), Duration::ZERO);
         }
+    }
+
+    #[test]
+    fn only_an_explanation_ends_after_a_number_of_steps() {
+        let budget = Budget::new(Duration::MAX, 1);
+        budget.for_explanation(|part| {
+            spend(EXPLANATION_STEPS - 1);
+            assert!(!part.is_over());
+            spend(1);
+            assert!(part.is_over());
+        });
+
+        spend(usize::MAX);
+        assert!(!budget.is_over() && !counts_steps());
     }
 }

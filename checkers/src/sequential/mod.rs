@@ -150,9 +150,11 @@ impl<O: Object + Clone> Sequential<O> {
         threads: Threads<(Key, O::Action)>,
         budget: &Budget,
     ) -> Anomaly {
-        let shared = SharedBudget::new(&budget.at_most(std::time::Duration::from_secs(5), 16 << 20));
         let small = threads.iter().map(Vec::len).sum::<usize>() <= 200;
-        let core = if small { self.shrink(&self.objects(history), threads, &shared) } else { threads };
+        let core = budget.for_explanation(|limit| {
+            let shared = SharedBudget::new(&limit.at_most(limit.left(), 16 << 20));
+            if small { self.shrink(&self.objects(history), threads, &shared) } else { threads }
+        });
         let mut events: Vec<u32> = core.iter().flatten().map(|item| item.invoked).collect();
         events.sort_unstable();
         let explainer = OpExplainer {
@@ -358,6 +360,7 @@ impl Search<'_> {
                 self.states.reserve()?;
             }
             rounds = rounds.wrapping_add(1);
+            crate::budget::spend(1);
             while let Some(thread) = self.observer() {
                 self.go(thread, self.state, None);
             }

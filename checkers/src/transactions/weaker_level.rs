@@ -5,10 +5,6 @@ use super::finding::Finding;
 use super::level::Level;
 use crate::{Budget, Report};
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// The time for all searches together. The verdict does not depend on them.
-const TIME: Duration = Duration::from_secs(1);
 
 /// Adds to an invalid report the strongest level below `expect` that is proved to hold, if there is one. `found` has the
 /// anomalies of the history. `proves` gets levels that allow all of them, and returns whether it has a proof of the level.
@@ -19,17 +15,16 @@ pub(super) fn add_to(
     budget: &Budget,
     proves: impl Fn(Isolation, &Budget) -> bool,
 ) -> Report {
-    let budget = budget.at_most(TIME, budget.bytes);
     let weaker = Isolation::ALL
         .into_iter()
         .rev()
         .filter(|level| Level::from(*level) != expect && expect.implies(*level));
     let mut left = weaker.filter(|level| !found.keys().any(|what| what.forbidden_by(*level)));
     // Without its anomalies, the dependencies of reads on writes have no cycle, and versions can be in their order.
-    let holds = |level: &Isolation| {
-        *level == Isolation::ReadCommitted || !budget.is_over() && proves(*level, &budget)
-    };
-    let Some(level) = left.find(holds) else { return report };
+    let strongest = budget.for_explanation(|limit| {
+        left.find(|level| *level == Isolation::ReadCommitted || !limit.is_over() && proves(*level, limit))
+    });
+    let Some(level) = strongest else { return report };
     report.summary += &format!("; {level} holds");
     report.measure("weaker level that holds", level)
 }

@@ -4,7 +4,7 @@
 
 use super::search::{SearchResult, search};
 use super::shared_budget::SharedBudget;
-use super::{BYTES_PER_OP, SHRINK_TIME, greedy, recheck, shrink, verify_order};
+use super::{BYTES_PER_OP, greedy, recheck, shrink, verify_order};
 use crate::{Budget, Item, NEVER, Object};
 
 /// The memory for the search of an order of the operations before a violation, which only serves its explanation.
@@ -64,12 +64,11 @@ pub(crate) fn linearize_reducing<O: Object>(
                 let core = begun.iter().map(|item| item.invoked).collect();
                 return Linearized::Invalid(NoOrder { stuck, core, before: None });
             }
-            let budget = budget.at_most(SHRINK_TIME, budget.bytes);
-            let core = shrink::shrink(object, items, stuck, &budget);
+            let core = budget.for_explanation(|limit| shrink::shrink(object, items, stuck, limit));
             if recheck::rules_out(object, &core, recheck::MANY, budget.bytes) == Some(false) {
                 return contradiction();
             }
-            let before = order_before(object, items, stuck, &budget);
+            let before = budget.for_explanation(|limit| order_before(object, items, stuck, limit));
             Linearized::Invalid(NoOrder { stuck, core: shrink::decisive(object, &core), before })
         }
         SearchResult::OutOfBudget { configurations, stop, .. } => Linearized::Unknown(format!(
@@ -97,7 +96,7 @@ fn order_before<O: Object>(
         false => Item { returned: NEVER, ..item },
     };
     let begun: Vec<Item<O::Action>> = begun.map(open).collect();
-    match search(object, &begun, &SharedBudget::new(&budget.at_most(SHRINK_TIME, PREFIX_BYTES))) {
+    match search(object, &begun, &SharedBudget::new(&budget.at_most(budget.left(), PREFIX_BYTES))) {
         SearchResult::Order(order) => Some(order),
         _ => None,
     }

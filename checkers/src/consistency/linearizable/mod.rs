@@ -54,7 +54,6 @@ use history::{EventNumber, History, Key};
 use prepare::Items;
 use search::{PreparedSearch, SHORT, SearchResult};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 /// The number of anomalies that are explained; further ones are only counted.
 const MAX_EXPLAINED: usize = 20;
@@ -67,9 +66,6 @@ const BYTES_PER_OP: usize = 80;
 
 /// For fewer operations, a second thread costs more time than it saves.
 const FEW_OPS: usize = 64;
-
-/// The time limit for reducing one violation to few operations.
-const SHRINK_TIME: Duration = Duration::from_secs(1);
 
 /// Checks whether every object is linearizable with respect to a model: a [`Register`], or any other [`Object`].
 ///
@@ -282,8 +278,7 @@ impl<O: Object> Linearizable<O> {
         let anomaly = match invalid {
             Evidence::Violation(violation) => explainer.violation(violation),
             Evidence::NoOrder { items, stuck } => {
-                let limit = budget.at_most(SHRINK_TIME, budget.bytes);
-                let core = shrink::shrink(&self.model, items, *stuck, &limit);
+                let core = budget.for_explanation(|limit| shrink::shrink(&self.model, items, *stuck, limit));
                 let quick = match self.model.quick(&core) {
                     FastPath::Invalid(_, violation) => Some(violation),
                     _ => self.model.refute(&core).map(|(_, violation)| violation),

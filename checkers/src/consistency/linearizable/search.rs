@@ -106,6 +106,9 @@ impl<'a> PreparedSearch<'a> {
         if let Some(order) = plain::order(input, shared, (PLAIN, &ended)) {
             return SearchResult::Order(order);
         }
+        if crate::budget::counts_steps() {
+            return self.exact_search(&ended);
+        }
         std::thread::scope(|scope| {
             let plain = scope.spawn(|| {
                 let order = plain::order(input, shared, (usize::MAX, &ended));
@@ -339,6 +342,7 @@ impl<'a> Search<'a> {
                 return Err(StopReason::Memory);
             }
             rounds = rounds.wrapping_add(1);
+            crate::budget::spend(1);
             let Some(step) = self.steps.last_mut() else { return Ok(false) };
             let Some(choice) = self.choices.get(step.next).copied() else {
                 if !step.only {

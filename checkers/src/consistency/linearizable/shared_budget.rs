@@ -28,7 +28,7 @@ impl StopReason {
     }
 }
 
-/// How long short searches may continue after the first violation, to find others.
+/// How long algorithms with a budget of their own may continue after the first violation, to find others.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The budget of time and memory that the parallel searches of one check share.
@@ -75,19 +75,15 @@ impl SharedBudget {
         self.reserved.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Records that an object has a violation. Long searches on other objects then stop at once, all others after a second.
+    /// Records that an object has a violation. Long searches on other objects then stop at once. Short ones go on, so
+    /// that the speed of the machine does not decide which violations are reported.
     pub fn violated(&self) {
         self.violated.get_or_init(Instant::now);
     }
 
-    /// Returns an error if the deadline has passed, or if a violation was found more than a second ago. Reads the
-    /// system clock.
+    /// Returns an error if the deadline has passed. Reads the system clock.
     pub fn check_time(&self) -> Result<(), StopReason> {
-        if self.budget.is_over() {
-            return Err(StopReason::Time);
-        }
-        let over = self.violated.get().is_some_and(|at| at.elapsed() > GRACE);
-        if over { Err(StopReason::Violation) } else { Ok(()) }
+        if self.budget.is_over() { Err(StopReason::Time) } else { Ok(()) }
     }
 
     /// Returns an error if the deadline has passed, or if the verdict is certain, so that a search which has turned out to

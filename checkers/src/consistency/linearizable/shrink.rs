@@ -82,6 +82,7 @@ fn relaxed<O: Object>(
     items: &[Item<O::Action>],
     range: std::ops::Range<usize>,
 ) -> Vec<Item<O::Action>> {
+    crate::budget::spend(items.len());
     let mut relaxed = items.to_vec();
     let mut at = 0;
     relaxed.retain_mut(|item| {

@@ -192,6 +192,7 @@ impl<'p> Polygraph<'p> {
     /// Some forbidden cycles.
     fn evaluate(&self, orders: &[Vec<u32>]) -> Result<PolygraphResult, Vec<Cycle>> {
         let edges = self.edges_under(orders);
+        crate::budget::spend(edges.len());
         let graph = Graph::new(self.vertices, &edges);
         let all = graph.components(mask(Class::G2Item, self.order));
         if all.is_acyclic() {
