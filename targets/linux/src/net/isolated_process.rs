@@ -85,6 +85,19 @@ pub fn replace_file(original: &CStr, file: &Path) -> io::Result<()> {
     mount(&CString::new(file.as_os_str().as_encoded_bytes())?, original, null(), libc::MS_BIND)
 }
 
+/// Lets this process call [`replace_file`] although it has lost its capabilities by `exec`, as the nodes of an ordinary user
+/// have: it gets them in a user namespace of its own. The programs that it starts get none. Outside of a user namespace,
+/// this would stop `sudo` from working, so only nodes that are in one anyway should call it.
+///
+/// # Errors
+/// If this process has several threads, or the kernel refuses.
+pub fn gain_right_to_mount() -> io::Result<()> {
+    match unshare(libc::CLONE_NEWNS) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => super::user::enter(),
+        result => result,
+    }
+}
+
 /// Makes mounts in this mount namespace invisible outside.
 fn make_mounts_private() -> io::Result<()> {
     mount(c"none", c"/", null(), libc::MS_REC | libc::MS_PRIVATE)

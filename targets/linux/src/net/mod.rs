@@ -57,7 +57,7 @@ pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 /// What only the other crates of Tribunal use. It may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use super::isolated_process::replace_file;
+    pub use super::isolated_process::{gain_right_to_mount, replace_file};
     pub use super::names::{NameFault, NameTap, Query};
     pub use super::requests::{
         Filter, Hit, Protocol, Request, RequestTap, Rule, Tamperer, Tampering, recognise,

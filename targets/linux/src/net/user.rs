@@ -72,7 +72,7 @@ pub fn advice() -> String {
 }
 
 /// Enters a new user namespace in which this user keeps its user and group id.
-fn enter() -> io::Result<()> {
+pub(super) fn enter() -> io::Result<()> {
     // SAFETY: plain system calls that cannot fail.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
     let step = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));

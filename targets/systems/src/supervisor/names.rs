@@ -35,6 +35,9 @@ pub fn resolve(variables: &Variables, spares: &[NodeVariables]) -> io::Result<()
         return fs::write(HOSTS, text);
     }
 
+    if is_namespace {
+        linux::net::internal::gain_right_to_mount()?;
+    }
     replace(c"/etc/hosts", &variables.dir.join(cluster::HOSTS_FILE), &text)?;
     // A fault of names changes this copy.
     if is_namespace {
