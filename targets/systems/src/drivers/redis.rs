@@ -1,7 +1,7 @@
 //! Redis and Valkey, by the protocol RESP2.
 //!
 //! Every call is one `MULTI … EXEC` that begins with `ROLE`: so a replica, which may lag behind, never answers for the
-//! master.
+//! master. In cluster mode, each call goes to the node of its client first, and from there to the node that has its key.
 
 use super::value_size::{self, ValueSize};
 use super::{
@@ -13,8 +13,10 @@ use history::{
     Call, CallId, CallKind, FailReason, Key, Mop, MopResult, NodeId, Outcome, Reply, UnknownReason, Value,
 };
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -25,6 +27,12 @@ const COMPARE_AND_SET: &str = "local found = redis.call('GET', KEYS[1]) or '' \
 
 /// How deeply lists may be nested in a response. Redis itself nests them twice.
 const MAX_DEPTH: u32 = 8;
+
+/// The errors with which a cluster discards a transaction before it executes any of its commands.
+const CLUSTER_REFUSALS: [&str; 5] = ["MOVED ", "ASK ", "CROSSSLOT ", "TRYAGAIN ", "CLUSTERDOWN "];
+
+/// How often a call follows a redirection. Nodes that disagree about a slot redirect to each other.
+const MAX_REDIRECTIONS: usize = 3;
 
 /// The driver for Redis, with the options that a definition can set in `[client]`.
 #[derive(Clone, Default, Deserialize)]
@@ -56,12 +64,8 @@ impl Driver for Redis {
     fn connect(&self, endpoint: ClientEndpoint) -> Connecting {
         let options = self.clone();
         Box::pin(async move {
-            let stream = TcpStream::connect(endpoint.address).await?;
-            stream.set_nodelay(true)?;
-            let stream = BufReader::new(stream);
-            let mut connection = Connection { stream, endpoint, options, is_broken: false };
-            connection.log_in().await?;
-            Ok(Box::new(connection) as Box<dyn Client>)
+            let own = Connection::open(endpoint, options).await?;
+            Ok(Box::new(Connections { own, others: BTreeMap::new() }) as Box<dyn Client>)
         })
     }
 
@@ -69,6 +73,16 @@ impl Driver for Redis {
         try_login(self, nodes)
     }
 }
+
+/// The connections of one client.
+struct Connections {
+    own: Connection,
+    /// Those to the nodes to which a cluster has redirected the client.
+    others: BTreeMap<SocketAddr, Connection>,
+}
+
+/// The results of a transaction. The inner error means that none of its commands took effect.
+type Executed = io::Result<Result<Vec<Resp>, FailReason>>;
 
 struct Connection {
     stream: BufReader<TcpStream>,
@@ -90,15 +104,19 @@ enum Resp {
 
 type Command = Vec<String>;
 
-impl Client for Connection {
+impl Client for Connections {
     fn call(&mut self, _: CallId, call: &Call) -> Pin<Box<dyn Future<Output = Outcome> + Send + '_>> {
         let call = call.clone();
         Box::pin(async move {
-            let Some(commands) = commands(&call, self.options.value_bytes) else {
+            let Some(commands) = commands(&call, self.own.options.value_bytes) else {
                 return Outcome::Fail(FailReason::Unserved);
             };
-            let result = self.transaction(&commands).await;
-            self.is_broken |= result.is_err();
+            let mut result = self.follow(&commands).await;
+            // If the slots are on several nodes, each of these redirects to another.
+            let is_refused = ["CROSSSLOT ", "MOVED "].iter().any(|word| refusal(&result, word).is_some());
+            if is_refused && matches!(call, Call::Elements { .. } | Call::Txn { .. }) {
+                result = self.across_slots(&call, &commands).await;
+            }
             match result {
                 Ok(Ok(results)) => interpret(&call, &results),
                 Ok(Err(reason)) => Outcome::Fail(reason),
@@ -110,11 +128,90 @@ impl Client for Connection {
     }
 
     fn is_usable(&self) -> bool {
-        !self.is_broken && is_open(self.stream.get_ref())
+        self.own.is_usable()
+    }
+}
+
+impl Connections {
+    /// Executes a transaction on the node that has its keys.
+    async fn follow(&mut self, commands: &[Command]) -> Executed {
+        let mut result = self.own.execute(commands).await;
+        for _ in 0..MAX_REDIRECTIONS {
+            // A server does not get to make clients connect to machines that are no part of the test.
+            let address =
+                refusal(&result, "MOVED ").and_then(|why| why.rsplit(' ').next()?.parse::<SocketAddr>().ok());
+            let Some(address) = address.filter(|it| self.own.endpoint.node_at(it.ip()).is_some()) else {
+                break;
+            };
+
+            // It is not in the map during the call, so that it is not used again if the call is abandoned.
+            let mut connection = match self.others.remove(&address).filter(Connection::is_usable) {
+                Some(open) => open,
+                None => match Connection::open(
+                    ClientEndpoint { address, ..self.own.endpoint.clone() },
+                    self.own.options.clone(),
+                )
+                .await
+                {
+                    Ok(new) => new,
+                    Err(error) => return Ok(Err(connection_failure(&error))),
+                },
+            };
+            result = connection.execute(commands).await;
+            self.others.insert(address, connection);
+        }
+        result
+    }
+
+    /// Executes a call whose keys a cluster does not accept in one transaction.
+    async fn across_slots(&mut self, call: &Call, commands: &[Command]) -> Executed {
+        // It reads a list and a set, of which a workload uses only one.
+        if !matches!(call, Call::Elements { .. }) {
+            return Ok(Err(FailReason::Other(
+                "in cluster mode, the driver supports no transactions: their keys are in several slots"
+                    .to_owned(),
+            )));
+        }
+
+        let mut all = Vec::new();
+        for command in commands.chunks(1) {
+            match self.follow(command).await? {
+                Ok(results) => all.extend(results),
+                refused => return Ok(refused),
+            }
+        }
+        Ok(Ok(all))
+    }
+}
+
+/// Returns the error with which a transaction was refused, if it begins with this word.
+fn refusal<'a>(result: &'a Executed, word: &str) -> Option<&'a str> {
+    match result {
+        Ok(Err(FailReason::Other(why))) if why.starts_with(word) => Some(why),
+        _ => None,
     }
 }
 
 impl Connection {
+    async fn open(endpoint: ClientEndpoint, options: Redis) -> io::Result<Connection> {
+        let stream = TcpStream::connect(endpoint.address).await?;
+        stream.set_nodelay(true)?;
+        let mut connection =
+            Connection { stream: BufReader::new(stream), endpoint, options, is_broken: false };
+        connection.log_in().await?;
+        Ok(connection)
+    }
+
+    fn is_usable(&self) -> bool {
+        !self.is_broken && is_open(self.stream.get_ref())
+    }
+
+    async fn execute(&mut self, commands: &[Command]) -> Executed {
+        let result = self.transaction(commands).await;
+        self.is_broken |= result.is_err();
+        result
+    }
+
     async fn log_in(&mut self) -> io::Result<()> {
         let login = match (&self.options.user, self.options.password.as_deref()) {
             (None, None) => return Ok(()),
@@ -129,8 +226,8 @@ impl Connection {
         }
     }
 
-    /// Executes commands as one transaction. The inner error means that none of them took effect.
-    async fn transaction(&mut self, commands: &[Command]) -> io::Result<Result<Vec<Resp>, FailReason>> {
+    /// Executes commands as one transaction.
+    async fn transaction(&mut self, commands: &[Command]) -> Executed {
         let (begin, role, end) = (command(["MULTI"]), command(["ROLE"]), command(["EXEC"]));
         let all = [&begin, &role].into_iter().chain(commands).chain([&end]);
         let request: String = all.map(encode).collect();
@@ -146,6 +243,11 @@ impl Connection {
             }
         }
         let executed = self.receive().await?;
+        if let Resp::Error(why) = &executed
+            && CLUSTER_REFUSALS.iter().any(|word| why.starts_with(word))
+        {
+            refused.get_or_insert_with(|| why.clone());
+        }
         // The server discards a transaction with a refused command, which EXEC reports as an error.
         if let (Some(why), Resp::Error(_)) = (refused, &executed) {
             return Ok(Err(if why.starts_with("READONLY") {
@@ -443,6 +545,9 @@ mod tests {
                 "+OK\r\n+QUEUED\r\n-READONLY a replica\r\n-EXECABORT\r\n",
                 "fail: not the leader, and no leader is known",
             ),
+            ("+OK\r\n+QUEUED\r\n+QUEUED\r\n-CLUSTERDOWN no quorum\r\n", "fail: CLUSTERDOWN no quorum"),
+            // No node has this address.
+            ("+OK\r\n+QUEUED\r\n-MOVED 7 127.0.0.9:1\r\n-EXECABORT\r\n", "fail: MOVED 7 127.0.0.9:1"),
             ("-ERR no MULTI\r\n-ERR no ROLE\r\n+OK\r\n-ERR no EXEC\r\n", "unknown: ERR no MULTI"),
         ] {
             let response = response.as_bytes().to_vec();
