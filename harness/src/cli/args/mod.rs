@@ -268,6 +268,7 @@ pub enum Topic {
     /// Workloads that clients can run, and the consistency models that each can check
     Workloads,
     /// Faults that can be injected, and the events that can trigger them
+    #[value(alias = "faults")]
     Nemeses,
     /// Where clusters can run
     Targets,

@@ -145,10 +145,12 @@ fn recovery(history: &History, fault: Time) -> Option<Duration> {
     Some(successes.min().unwrap_or(last).since(fault))
 }
 
-/// Returns the quantile at `share`, where 0.5 is the median; `None` if there are no values.
+/// Returns the quantile at `share`; `None` if there are no values. 0.5 gives the median, which lies midway between the two
+/// middle values of an even number: the lower one alone would favour whatever is worst in one of two runs.
 pub fn quantile(mut values: Vec<f64>, share: f64) -> Option<f64> {
     values.sort_unstable_by(f64::total_cmp);
-    history::quantile(&values, share)
+    let lower = history::quantile(&values, share)?;
+    Some(if share == 0.5 { lower.midpoint(values[values.len() / 2]) } else { lower })
 }
 
 /// Counts the operations that failed or have an unknown outcome, by their outcome in words. Digits are left out of the words,
@@ -211,5 +213,13 @@ mod tests {
         assert_eq!(after([true, false, false, true], 2), Some(11), "only after the repair");
         assert_eq!(after([true, false, false, false], 2), Some(18));
         assert_eq!(after([false; 4], 8), None, "no operation of the main phase shows it");
+    }
+
+    #[test]
+    fn the_median_of_an_even_number_lies_between_the_middle_values() {
+        let medians = [vec![], vec![3.0], vec![4.0, 1.0], vec![9.0, 1.0, 2.0], vec![9.0, 1.0, 4.0, 2.0]]
+            .map(|it| quantile(it, 0.5));
+        assert_eq!(medians, [None, Some(3.0), Some(2.5), Some(2.0), Some(3.0)]);
+        assert_eq!([0.0, 0.99].map(|share| quantile(vec![4.0, 1.0], share)), [Some(1.0), Some(4.0)]);
     }
 }
