@@ -32,6 +32,10 @@ use workloads::{Context, GeneratorStep, Settings, WorkloadInfo};
 
 /// How long an operation may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long nodes may refuse every operation after they count as ready, for example because they elect a leader.
+const WARM_UP: Duration = Duration::from_secs(5);
+/// What to do if no operation has succeeded yet.
+const NOT_READY: &str = "If the nodes need longer before they serve clients, give the process a probe `ready`, or wait in `init` of [cluster].";
 /// A value that no register holds.
 const NEVER_WRITTEN: Value = Value(9);
 /// The largest number of operations with which a workload of the definition is tried.
@@ -155,8 +159,9 @@ fn try_workloads(
     };
     let (checks, untried): (Vec<Check>, Vec<Check>) = rules.checks.iter().cloned().partition(is_tried);
     let live = LiveChecks::start(&checks, definition, cluster, &run.path, (&Arc::default(), &unstopped))?;
-    let history =
-        first.map_or(Ok(History::new()), |(name, workload)| try_own_workload(cluster, name, workload))?;
+    let client = &mut Client { warm_up_end: Some(cluster.now() + WARM_UP) };
+    let history = first
+        .map_or(Ok(History::new()), |(name, workload)| try_own_workload(cluster, client, name, workload))?;
     run.write_json(CHECKS_FILE, &live.finish(&history, None, cluster, &unstopped))?;
     let budget = Budget::new(CHANGE_TIMEOUT, DEFAULT_MEMORY_LIMIT);
     for (check, report) in
@@ -174,13 +179,21 @@ fn try_workloads(
         .iter()
         .for_each(|check| step("check", &format!("{}: not tried, because it needs a whole run", check.name)));
     for (name, workload) in rules.workloads.iter().skip(1) {
-        try_own_workload(cluster, name, workload)?;
+        try_own_workload(cluster, client, name, workload)?;
     }
-    (0..).map(Key).zip(guarantees).try_for_each(|(key, (workload, _))| try_workload(cluster, workload, key))
+    (0..)
+        .map(Key)
+        .zip(guarantees)
+        .try_for_each(|(key, (workload, _))| try_workload(cluster, client, workload, key))
 }
 
 /// Executes each kind of operation of a workload on this key.
-fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) -> Result<(), HarnessError> {
+fn try_workload(
+    cluster: &mut dyn Cluster,
+    client: &mut Client,
+    workload: &WorkloadInfo,
+    key: Key,
+) -> Result<(), HarnessError> {
     let (nodes, mut token) = (cluster.client_nodes(), 0);
     let mut untried = workload.calls.to_vec();
     for call in samples(key).into_iter().filter(|call| workload.calls.contains(&call.kind())) {
@@ -189,7 +202,7 @@ fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) ->
         } else {
             call
         };
-        let outcome = execute(cluster, &nodes, &call)?;
+        let outcome = client.execute(cluster, &nodes, &call)?;
         if let Outcome::Ok(Reply::Held(Some(held))) = outcome {
             token = held;
         }
@@ -200,7 +213,7 @@ fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) ->
             } else {
                 outcome.to_string()
             };
-            return Err(HarnessError::new(format!("execute {call}"), why));
+            return Err(client.advised(HarnessError::new(format!("execute {call}"), why)));
         }
         step(workload.name, &format!("{call}: {outcome}"));
         untried.retain(|kind| *kind != call.kind());
@@ -214,6 +227,7 @@ fn try_workload(cluster: &mut dyn Cluster, workload: &WorkloadInfo, key: Key) ->
 /// Executes operations of a workload of the definition, one after the other, until each has succeeded. Returns their history.
 fn try_own_workload(
     cluster: &mut dyn Cluster,
+    client: &mut Client,
     name: &str,
     own: &OwnWorkload,
 ) -> Result<History, HarnessError> {
@@ -232,7 +246,7 @@ fn try_own_workload(
             && let GeneratorStep::Call { call, .. } = generators[phase].next(&context)
         {
             let (outcome, operation) =
-                (execute(cluster, &nodes, &call)?, call.own_text().unwrap_or_default().0);
+                (client.execute(cluster, &nodes, &call)?, call.own_text().unwrap_or_default().0);
             let result = format!("{call}: {outcome}");
             if outcome.is_ok() && untried.remove(&operation).is_some() {
                 step(name, &result);
@@ -250,9 +264,9 @@ fn try_own_workload(
             }
         }
     }
-    untried
-        .pop_first()
-        .map_or(Ok(history), |(operation, why)| Err(failed(format!("no {operation} succeeded: {why}"))))
+    untried.pop_first().map_or(Ok(history), |(operation, why)| {
+        Err(client.advised(failed(format!("no {operation} succeeded: {why}"))))
+    })
 }
 
 /// Lets a spare node join, and the cluster return to its size. Does nothing if there is no spare node.
@@ -311,6 +325,45 @@ fn try_fault(
     }
 }
 
+/// The one client that tries the operations.
+struct Client {
+    /// Until when a refused operation is repeated; `None` once an operation has succeeded.
+    warm_up_end: Option<Time>,
+}
+
+impl Client {
+    /// Executes an operation. One that fails has no effect, so it can be repeated while the cluster may still be starting.
+    fn execute(
+        &mut self,
+        cluster: &mut dyn Cluster,
+        nodes: &[NodeId],
+        call: &Call,
+    ) -> Result<Outcome, HarnessError> {
+        loop {
+            let outcome = execute(cluster, nodes, call).map_err(|error| self.advised(error))?;
+            self.warm_up_end.take_if(|_| outcome.is_ok());
+            if self.warm_up_end.is_none_or(|end| cluster.now() >= end) {
+                return Ok(outcome);
+            }
+
+            let until = cluster.now() + Duration::from_millis(100);
+            while let Some(event) = cluster.next(until)? {
+                if let ClusterEvent::Exited { node, how } = event {
+                    return Err(exited(call, node, &how));
+                }
+            }
+        }
+    }
+
+    fn advised(&self, error: HarnessError) -> HarnessError {
+        if self.warm_up_end.is_some() { error.advise(NOT_READY) } else { error }
+    }
+}
+
+fn exited(call: &Call, node: NodeId, how: &str) -> HarnessError {
+    HarnessError::new(format!("execute {call}"), format!("{node} exited: {how}"))
+}
+
 /// Executes an operation on the first node that accepts it. If none does, returns the last failure.
 fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<Outcome, HarnessError> {
     let mut last = None;
@@ -324,12 +377,7 @@ fn execute(cluster: &mut dyn Cluster, nodes: &[NodeId], call: &Call) -> Result<O
                     last = Some(outcome);
                     break;
                 }
-                ClusterEvent::Exited { node, how } => {
-                    return Err(HarnessError::new(
-                        format!("execute {call}"),
-                        format!("{node} exited: {how}"),
-                    ));
-                }
+                ClusterEvent::Exited { node, how } => return Err(exited(call, node, &how)),
                 _ => {}
             }
         }
