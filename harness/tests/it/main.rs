@@ -24,6 +24,7 @@ mod fault_pages;
 mod fault_plan;
 mod faults;
 mod findings;
+mod first_server;
 mod formats;
 mod golden;
 mod imports;

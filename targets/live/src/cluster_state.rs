@@ -6,6 +6,7 @@ use crate::members::Members;
 use crate::message_logs;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
+use cluster::internal::AFTER_INIT;
 use cluster::internal::Reported;
 use cluster::{HarnessError, NodeConfig, System};
 use history::{Call, CallId, MopResult, NodeId, Outcome, ProcessId, Reply, Rng};
@@ -110,17 +111,21 @@ impl ClusterState {
         self.nodes.values().for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status())));
 
         let (count, limit) = (members.len(), self.system.start_timeout() + ELECTION_TIMEOUT);
-        let mut deadline = Instant::now();
+        let (mut deadline, late_stages) = (Instant::now(), stages.split_off(&AFTER_INIT));
         for nodes in stages.values() {
             deadline = self.start_together(nodes, limit).await? + limit;
         }
 
         let initialized = self.system.initialize().await;
-        let has_exited = |node: &&Arc<Node>| members.contains(&node.id()) && !node.state(ProcessState::runs);
-        initialized.map_err(|why| match self.nodes.values().find(has_exited) {
-            Some(node) => self.not_started(node, &format!("it exited after it was ready, and {why}")),
-            None => HarnessError::new("initialise the cluster", why),
+        initialized.map_err(|why| {
+            match stages.values().flatten().find(|node| !node.state(ProcessState::runs)) {
+                Some(node) => self.not_started(node, &format!("it exited after it was ready, and {why}")),
+                None => HarnessError::new("initialise the cluster", why),
+            }
         })?;
+        for nodes in late_stages.values() {
+            deadline = self.start_together(nodes, limit).await? + limit;
+        }
 
         let deadline = deadline.max(Instant::now() + ELECTION_TIMEOUT);
         while self.system.has_leader() && self.primaries().is_empty() {

@@ -12,6 +12,7 @@ use crate::control::node_control::NodeControl;
 use crate::members::JoinedCluster;
 use crate::platform::{ChildProcess, Hosts};
 use cluster::internal::Reported;
+use cluster::internal::without_colours;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
 use history::{Membership, NodeId};
 use linux::log_file;
@@ -657,7 +658,7 @@ impl Node {
 
     fn last_log_line(&self) -> String {
         let log = log_file::tail(&self.log, TRACE_BYTES).unwrap_or_default();
-        if let Some(message) = panics::message(&String::from_utf8_lossy(&log)) {
+        if let Some(message) = panics::message(&without_colours(&String::from_utf8_lossy(&log))) {
             return message;
         }
 
@@ -675,7 +676,7 @@ impl Node {
     /// Returns the last lines of the node's log that are not empty, up to this number. Only the last 4 KiB are searched.
     pub fn log_tail(&self, lines: usize) -> Vec<String> {
         let tail = log_file::tail(&self.log, 4096).unwrap_or_default();
-        let tail = String::from_utf8_lossy(&tail);
+        let tail = without_colours(&String::from_utf8_lossy(&tail));
         let lines_in_log: Vec<&str> =
             tail.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
         lines_in_log[lines_in_log.len().saturating_sub(lines)..]

@@ -5,6 +5,7 @@ use crate::description::sections::{Files, Process};
 use crate::own_faults::OwnFaults;
 use crate::ranges::{self, SettingRange};
 use cluster::Roles;
+use cluster::internal::AFTER_INIT;
 use history::NodeId;
 use linux::disk::internal::DiskModel;
 use serde::Deserialize;
@@ -155,8 +156,13 @@ impl Application {
 
     fn check(&self, definition: &Description) -> Result<(), String> {
         let known: Vec<&str> = self.roles.iter().map(|(role, _)| role).collect();
-        let of_processes =
-            self.placements.iter().flat_map(|placement| placement.role.iter().chain(&placement.after));
+        let awaited = self.placements.iter().flat_map(|placement| &placement.after);
+        let waits_for_init = awaited.clone().any(|name| self.is_init(name));
+        if waits_for_init && self.init.is_empty() {
+            return Err("after = [\"init\"] needs the command `init` in [cluster]".to_owned());
+        }
+        let of_processes = self.placements.iter().flat_map(|placement| &placement.role);
+        let of_processes = of_processes.chain(awaited.filter(|name| !self.is_init(name)));
         let mut named = of_processes.chain(&self.client_roles).chain(&self.leader_roles);
         if let Some(role) = named.find(|role| !known.contains(&role.as_str())) {
             let known = if known.is_empty() { "none; add [roles]".to_owned() } else { known.join(", ") };
@@ -167,11 +173,18 @@ impl Application {
             if self.select(&definition.processes, nodes[0]).is_empty() {
                 return Err(format!("the role {role} has no [[process]]; add one with role = {role:?}"));
             }
-            if self.start_stage(nodes[0]) >= known.len() {
+            if self.start_stage(nodes[0]) % AFTER_INIT >= known.len() {
                 return Err(format!(
                     "the role {role} would never start: `after` makes roles wait for each other"
                 ));
             }
+        }
+
+        if waits_for_init && self.roles.iter().all(|(_, nodes)| self.start_stage(nodes[0]) >= AFTER_INIT) {
+            return Err(
+                "every node waits for `init`, which needs one that is ready; use `setup` to prepare a node"
+                    .to_owned(),
+            );
         }
 
         if self.balance == Balance::Leader && definition.cluster.leader.is_none() {
@@ -202,18 +215,29 @@ impl Application {
         self.roles.of(node).is_none_or(|own| roles.iter().any(|role| role == own))
     }
 
-    /// Returns the length of the longest chain of roles for which a node waits, up to the number of roles.
+    /// Returns whether a name in `after` stands for the command `init`. A role can have that name too.
+    fn is_init(&self, name: &str) -> bool {
+        name == "init" && self.roles.iter().all(|(role, _)| role != name)
+    }
+
+    /// Returns the length of the longest chain of roles for which a node waits, up to the number of roles. A node that
+    /// waits for the command `init`, also through other roles, gets a stage after those of all others.
     pub fn start_stage(&self, node: NodeId) -> usize {
         let mut roles: BTreeSet<&str> = self.roles.of(node).into_iter().collect();
+        let mut first = 0;
         let waits = |_: &_| {
             let placed = self
                 .placements
                 .iter()
                 .filter(|placement| roles.iter().any(|role| placement.runs_in(Some(role))));
             roles = placed.flat_map(|placement| &placement.after).map(String::as_str).collect();
+            if self.is_init("init") && roles.remove("init") {
+                first = AFTER_INIT;
+            }
             !roles.is_empty()
         };
-        self.roles.iter().take_while(waits).count()
+        let chain = self.roles.iter().take_while(waits).count();
+        first + chain
     }
 
     /// Returns whether a check reads the assertions of the processes.
@@ -350,6 +374,7 @@ mod tests {
         for (old, new, expected) in [
             ("role = \"app\"", "role = \"ap\"", "there is no role \"ap\"; roles: front, db, app"),
             ("after = [\"db\"]", "after = [\"front\"]", "wait for each other"),
+            ("after = [\"db\"]", "after = [\"init\"]", "needs the command `init`"),
             ("app = 2 }", "app = 2, cache = 1 }", "the role cache has no [[process]]"),
             ("app = 2 }", "app = 2, s3 = 1 }", "does not end with a digit"),
             ("app = 2 }", "app = 2 }\nnodes = 5", "excludes `nodes`"),
@@ -363,5 +388,21 @@ mod tests {
             let error = Description::parse(&SHOP.replacen(old, new, 1), None).unwrap_err();
             assert!(error.contains(expected), "{new}: {error}");
         }
+    }
+
+    #[test]
+    fn roles_that_wait_for_init_start_after_all_others() {
+        let shop = SHOP.replace("[\"db\"]", "[\"init\"]") + "\n[cluster]\ninit = [\"migrate\"]";
+        let definition = Description::parse(&shop, None).unwrap();
+        let application = definition.application();
+        assert_eq!(
+            [1, 2, 4].map(|node| application.start_stage(NodeId(node))),
+            [AFTER_INIT + 1, 0, AFTER_INIT]
+        );
+
+        let error =
+            Description::parse(&shop.replace("role = \"db\"", "role = \"db\"\nafter = [\"init\"]"), None)
+                .unwrap_err();
+        assert!(error.contains("every node waits for `init`"), "{error}");
     }
 }

@@ -39,6 +39,19 @@ pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
     Ok(command)
 }
 
+/// What follows the error of the kernel if a script has the line ends of Windows.
+pub(crate) const CRLF: &str = "; its lines end with CRLF, so its interpreter is not found: save it with LF";
+
+/// Returns whether a file is a script whose first line ends with CRLF.
+pub(crate) fn has_crlf(file: &Path) -> bool {
+    let mut head = [0; 256];
+    let length = File::open(file).and_then(|mut file| io::Read::read(&mut file, &mut head)).unwrap_or(0);
+    head[..length]
+        .split(|byte| *byte == b'\n')
+        .next()
+        .is_some_and(|line| line.starts_with(b"#!") && line.ends_with(b"\r"))
+}
+
 /// Runs a command for at most `limit`. With `stop`, it runs for the harness: it ends when that becomes true, and leaves no process
 /// behind. Without, it is part of a node.
 ///
@@ -46,7 +59,11 @@ pub fn prepare(words: &[String], directory: &Path) -> Result<Command, String> {
 /// If it cannot be started, or was ended.
 pub fn run(mut command: Command, limit: Duration, stop: Option<&AtomicBool>) -> Result<Finished, String> {
     let program = command.get_program().display().to_string();
-    let failed = |error: io::Error| format!("{program}: {error}");
+    let script = command.get_current_dir().unwrap_or(Path::new(".")).join(&program);
+    let failed = |error: io::Error| {
+        let is_crlf = error.kind() == io::ErrorKind::NotFound && has_crlf(&script);
+        format!("{program}: {error}{}", if is_crlf { CRLF } else { "" })
+    };
     // Unlike a pipe, a file does not have to be read meanwhile, and processes that the command leaves behind do not matter.
     let file = || -> io::Result<File> { Ok(memfd_create("output", MFdFlags::MFD_CLOEXEC)?.into()) };
     let (output, errors) = (file().map_err(failed)?, file().map_err(failed)?);

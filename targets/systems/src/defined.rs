@@ -287,7 +287,9 @@ impl System for DefinedSystem {
     fn initialize(&self) -> BoxFuture<Result<(), String>> {
         let (init, limit) = (self.definition.application.init.clone(), self.start_timeout());
         let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        let first = nodes.iter().find(|(node, _)| self.serves_clients(**node)).filter(|_| !init.is_empty());
+        // The nodes that serve clients may wait for the command.
+        let first =
+            nodes.iter().min_by_key(|(node, _)| !self.serves_clients(**node)).filter(|_| !init.is_empty());
         let Some(variables) = first.map(|(_, node)| Arc::clone(&node.variables)) else {
             return Box::pin(ready(Ok(())));
         };

@@ -12,6 +12,7 @@ mod description;
 pub mod drivers;
 mod frames;
 mod json_lines;
+mod line_breaks;
 mod own_faults;
 mod probe;
 mod ranges;

@@ -276,7 +276,7 @@ impl Variables {
             subject,
             settings: &self.settings,
         };
-        environment.render_str(text, context).map_err(|error| {
+        environment.render_str(&crate::line_breaks::kept(text), context).map_err(|error| {
             let line = error.line().filter(|_| text.contains('\n')).map(|line| format!("line {line}: "));
             let why = error
                 .detail()
@@ -463,5 +463,23 @@ mod tests {
         let variables = variables("127.0.0.1");
         assert_eq!(variables.address("client"), Some("127.3.3.2:7000".parse().unwrap()));
         assert_eq!(variables.nodes[0].ip, "127.3.3.1".parse::<IpAddr>().unwrap());
+    }
+
+    #[test]
+    fn only_a_line_that_has_nothing_but_tags_loses_its_line_break() {
+        for (text, expected) in [
+            ("peers{% for p in peers %} {{ p.name }}{% endfor %}\nport 1\n", "peers n1 n3\nport 1\n"),
+            ("a{% if id == 1 %} b{% endif %}\nc", "a\nc"),
+            ("{{ id }}{% if true %}{% endif %}\nc", "2\nc"),
+            ("a {# é #}\nb", "a \nb"),
+            ("{% raw %}{{ x %}\n{% y %}\n{% endraw %}\nb", "{{ x %}\n{% y %}\nb"),
+            ("{% raw %}{{ x }}{% endraw %}\nb", "{{ x }}\nb"),
+            ("a{% if true -%}\nb{% endif +%}\nc", "ab\nc"),
+            ("run \\\n  {% if true %}\n  -a \\\n  {% endif %}{# why #}\n  -b", "run \\\n  -a \\\n  -b"),
+            ("{% for p in peers %}peer {{ p.id }}\n{% endfor %}\nend", "peer 1\npeer 3\nend"),
+            ("echo ${x%}\n{{ id }}", "echo ${x%}\n2"),
+        ] {
+            assert_eq!(variables("10.0.0.2").render(text).unwrap(), expected, "{text:?}");
+        }
     }
 }

@@ -184,7 +184,8 @@ impl Suite {
         let failed = |why: String| HarnessError::new(format!("read the suite {}", path.display()), why);
         let text = read_text(path).map_err(failed)?;
 
-        let mut suite: Suite = toml::from_str(&text).map_err(|error| failed(error.to_string()))?;
+        let mut suite: Suite =
+            toml::from_str(&text.replace("\r\n", "\n")).map_err(|error| failed(error.to_string()))?;
         suite.tests.iter_mut().for_each(|combination| combination.normalize(syntax));
         Ok(suite)
     }

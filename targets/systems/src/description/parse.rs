@@ -57,7 +57,8 @@ impl Description {
 
     /// Parses a text, and fills in the processes and defaults that it need not write.
     pub(crate) fn unchecked(text: &str) -> Result<Description, String> {
-        let mut description = deserialize(text)?;
+        // The parser keeps the line ends of the file in texts of several lines, and a shell takes CR for part of a word.
+        let mut description = deserialize(&text.replace("\r\n", "\n"))?;
 
         if description.has_containers() {
             description.add_services()?;

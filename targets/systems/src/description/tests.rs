@@ -169,3 +169,11 @@ fn a_client_of_compose_services_names_a_port_by_its_number() {
             .contains("the number of its port")
     );
 }
+
+#[test]
+fn a_definition_means_the_same_with_the_line_ends_of_windows() {
+    for (name, text) in SHIPPED_DEFINITIONS {
+        let processes = |text: &str| format!("{:?}", Description::parse(text, None).unwrap().processes);
+        assert_eq!(processes(&text.replace('\n', "\r\n")), processes(text), "{name}");
+    }
+}

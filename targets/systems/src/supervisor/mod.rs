@@ -14,6 +14,7 @@ pub use crate::probe::Probe;
 pub use members::{MembersRequest, MembersSpec};
 pub use unit::{UnitArgs, run as run_unit};
 
+use crate::command;
 use crate::description::sections::Process;
 use crate::variables::Variables;
 use linux::clock::ClockObserver;
@@ -327,6 +328,9 @@ impl NodeSpec {
     /// Explains why a program was not started.
     fn start_error(&self, process: &Process, program: &str, error: &io::Error) -> String {
         let advice = match (error.kind(), &process.user) {
+            (io::ErrorKind::NotFound, _) if command::has_crlf(&self.variables.home.join(program)) => {
+                command::CRLF.to_owned()
+            }
             (io::ErrorKind::NotFound, _) => "; install it, or write its path into the definition".to_owned(),
             (io::ErrorKind::PermissionDenied, Some(user)) => {
                 let directory = self.variables.home.display();

@@ -147,7 +147,8 @@ impl Engine {
             .stdin(Stdio::null())
             .output();
         let text = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
-        error_message(&String::from_utf8_lossy(&text)).unwrap_or_else(|| "it is empty".to_owned())
+        error_message(&cluster::internal::without_colours(&String::from_utf8_lossy(&text)))
+            .unwrap_or_else(|| "it is empty".to_owned())
     }
 
     fn execute(

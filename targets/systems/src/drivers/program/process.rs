@@ -196,6 +196,6 @@ impl Program {
         let begin = length.saturating_sub(LOG_TAIL).max(if length < *before { 0 } else { *before });
         let mut tail = [0; LOG_TAIL as usize];
         let length = log.read_at(&mut tail, begin)?;
-        Ok(String::from_utf8_lossy(&tail[..length]).into_owned())
+        Ok(cluster::internal::without_colours(&String::from_utf8_lossy(&tail[..length])))
     }
 }

@@ -1,0 +1,33 @@
+//! Which line breaks of a template stay: all, except those of lines that have only tags such as `{% endif %}`.
+//!
+//! Jinja drops either the break after each such tag or none. The first would join two lines of a script or configuration, and the
+//! second would end a command that goes on after `\`.
+
+use regex::Regex;
+use std::sync::LazyLock;
+
+/// Matches raw text with its two tags, a tag, or a comment.
+static TAG: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?s)(?<raw>\{%[-+]? *raw *[-+]?%\}.*?\{%[-+]? *endraw *[-+]?%\})|\{%.*?%\}|\{#.*?#\}")
+        .expect("the pattern is valid")
+});
+
+/// Returns the template with `+` in each tag that ends a line with other text, by which Jinja keeps the line break.
+pub(crate) fn kept(template: &str) -> String {
+    let (mut marked, mut copied, mut line_has_text) = (String::new(), 0, false);
+    for found in TAG.captures_iter(template) {
+        let tag = found.get_match();
+        let before = &template[copied..tag.start()];
+        let on_line = before.rsplit('\n').next().unwrap_or_default();
+        line_has_text &= on_line.len() == before.len();
+        line_has_text |=
+            !on_line.trim().is_empty() || found.name("raw").is_some_and(|raw| !raw.as_str().contains('\n'));
+
+        let (inside, end) = tag.as_str().split_at(tag.len() - 2);
+        let needs_mark =
+            line_has_text && template[tag.end()..].starts_with('\n') && !inside.ends_with(['-', '+']);
+        marked.extend([before, inside, if needs_mark { "+" } else { "" }, end]);
+        copied = tag.end();
+    }
+    marked + &template[copied..]
+}
