@@ -6,7 +6,7 @@
 //! identifier are counted together.
 
 use crate::{Budget, Checker, Report};
-use history::internal::CallName;
+use history::internal::{CallName, Unfinished};
 use history::{EventNumber, FailReason, History, Op, Outcome, UnknownReason};
 use std::collections::BTreeMap;
 
@@ -32,8 +32,7 @@ impl Checker for Errors {
             let Some((outcome, error)) = unrecognised(&op) else { continue };
             all += 1;
             let first = op.completed.unwrap_or(op.invoked);
-            groups.entry((CallName::of(op.call), outcome, without_numbers(error))).or_insert((0, first)).0 +=
-                1;
+            groups.entry((CallName::of(op.call), outcome, error)).or_insert((0, first)).0 += 1;
         }
         let report = match (calls, all) {
             (0, _) => Report::unknown(
@@ -59,10 +58,11 @@ impl Checker for Errors {
     }
 }
 
-fn unrecognised<'h>(op: &Op<'h>) -> Option<(&'static str, &'h str)> {
-    match op.outcome {
-        Outcome::Unknown(UnknownReason::Other(error)) => Some(("unknown", error)),
-        Outcome::Fail(FailReason::Other(error)) => Some(("fail", error)),
+fn unrecognised(op: &Op<'_>) -> Option<(&'static str, String)> {
+    let unfinished = Unfinished::of(op.outcome);
+    match unfinished.as_ref().map_or(op.outcome, |unfinished| &unfinished.outcome) {
+        Outcome::Unknown(UnknownReason::Other(error)) => Some(("unknown", without_numbers(error))),
+        Outcome::Fail(FailReason::Other(error)) => Some(("fail", without_numbers(error))),
         _ => None,
     }
 }

@@ -8,10 +8,10 @@ pub(crate) mod calls;
 pub(crate) mod completions;
 pub(crate) mod dialect;
 pub(crate) mod doubts;
+mod logs;
 pub(crate) mod operations;
 pub(crate) mod order;
 pub(crate) mod reasons;
-pub(crate) mod rebalance;
 pub(crate) mod record;
 pub(crate) mod replies;
 pub(crate) mod rows;
@@ -47,6 +47,8 @@ pub(super) struct Pending {
     /// The `:time` of the invocation.
     pub time: Option<i64>,
     pub request: Request,
+    /// Whether the invocation has `:seek-to-beginning? true`.
+    pub seeks: bool,
 }
 
 /// How often a client has acquired a lock under one of its process numbers, and not released it since.
@@ -64,6 +66,8 @@ pub(super) struct RecordConverter<'v> {
     survey: Survey,
     /// Whether the records come from a mapping, which has ordered them and has shown all of them to the survey.
     is_mapped: bool,
+    /// Whether Tribunal wrote the file, which then has its phases and faults as operations `:event` of the nemesis.
+    is_exported: bool,
     /// Whether the survey has enough evidence.
     is_settled: bool,
     /// A bit for each kind of call that was seen.
@@ -98,6 +102,8 @@ pub(super) struct RecordConverter<'v> {
     pub(super) late: Vec<DeferredEvent>,
     /// The number of reads in such a file whose nil may not be a result.
     pub(super) placeholders: usize,
+    /// The number of failed or unknown transactions on logs whose results cannot be read, and the reason for the first.
+    unread_results: Option<(usize, String)>,
     /// The messages that clients published to a stream and fetched from it.
     pub(super) stream: Stream,
     /// The rows with timestamps that calls returned, if any.
@@ -120,6 +126,7 @@ impl<'v> RecordConverter<'v> {
             calls: CallParser::new(syntax, options.nil_is_unknown),
             survey: Survey::for_model(reader.model.as_deref()),
             is_mapped: false,
+            is_exported: false,
             is_settled: false,
             call_kinds: 0,
             doubts: Doubts::default(),
@@ -139,6 +146,7 @@ impl<'v> RecordConverter<'v> {
             skipped: 0,
             late: Vec::new(),
             placeholders: 0,
+            unread_results: None,
             stream: Stream::default(),
             rows: Rows::default(),
             ignored: BTreeMap::new(),
@@ -216,6 +224,17 @@ impl<'v> RecordConverter<'v> {
                 self.placeholders
             ));
         }
+        if let Some((count, why)) = &self.unread_results {
+            warnings.push(format!(
+                "not checked: the results of {count} transactions that did not succeed: {why}"
+            ));
+        }
+        if self.calls.increments_return_sums {
+            warnings.push(
+                "increments complete with another number than their amount: it counts as the new sum"
+                    .to_owned(),
+            );
+        }
         if self.calls.dialect.rows {
             let why = "the file does not show when rows were added: they count as added in the order of their values, and \
                        their timestamps are numbered from 1";
@@ -279,6 +298,7 @@ impl<'v> RecordConverter<'v> {
         let processes = &mut self.calls.names.processes;
         let process = match actor {
             SourceProcess::Nemesis => {
+                self.is_exported |= record.f.and_then(|f| tape.word(f)) == Some(b"event");
                 self.skipped += 1;
                 return Ok(());
             }

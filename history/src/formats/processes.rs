@@ -28,8 +28,6 @@ const FIRST_OWN: u32 = u32::MAX - 15;
 
 /// The process that writes the initial values given by the user.
 pub(super) const INITIATOR: ProcessId = ProcessId::INITIAL_VALUES;
-/// The process that polls the messages that a consumer received during a rebalance.
-pub(super) const REBALANCED: ProcessId = ProcessId(u32::MAX - 1);
 /// The process that reads all messages that clients fetched in batches.
 pub(super) const GATHERER: ProcessId = ProcessId(u32::MAX - 2);
 /// The process that reads them instead if a consumer skipped some.
@@ -43,7 +41,6 @@ impl Processes {
     pub fn name(&self, process: ProcessId) -> Option<&str> {
         match process {
             INITIATOR => Some("initial value"),
-            REBALANCED => Some("consumer during a rebalance"),
             GATHERER => Some("all fetched messages"),
             UNSKIPPED => Some("messages that no consumer skipped"),
             ADDER => Some("rows in their known order"),

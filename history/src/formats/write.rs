@@ -1,6 +1,7 @@
 //! Writes histories as Jepsen EDN, for its checkers and other tools that read it.
 
-use crate::internal::CallName;
+use crate::internal::{CallName, Resume, Unfinished};
+use crate::model::compat::balances;
 use crate::{Call, Event, Mop, MopResult, Outcome, ProcessId, Reply, Stamp, TimedEvent, Value};
 use serde_json::Value as Json;
 use std::collections::BTreeMap;
@@ -42,12 +43,14 @@ impl<W: Write> Edn<W> {
                 let stamp = self.stamps.remove(process).map(stamped).unwrap_or_default();
                 let (kind, value) = match outcome {
                     Outcome::Ok(reply) => ("ok", result_value(&call, reply) + &stamp),
-                    Outcome::Fail(fail_reason) => {
-                        ("fail", format!("{}, :error {}", argument(&call), quoted(fail_reason)))
-                    }
-                    Outcome::Unknown(unknown_reason) => {
-                        ("info", format!("{}, :error {}", argument(&call), quoted(unknown_reason)))
-                    }
+                    Outcome::Fail(fail_reason) => (
+                        "fail",
+                        format!("{}, :error {}", unfinished_value(&call, outcome), quoted(fail_reason)),
+                    ),
+                    Outcome::Unknown(unknown_reason) => (
+                        "info",
+                        format!("{}, :error {}", unfinished_value(&call, outcome), quoted(unknown_reason)),
+                    ),
                 };
                 (process.0.to_string(), kind, function(&call), value)
             }
@@ -126,7 +129,26 @@ fn argument(call: &Call) -> String {
     }
 }
 
+/// Returns the value of a completion that is no success: the arguments, with the results that the client had received.
+fn unfinished_value(call: &Call, outcome: &Outcome) -> String {
+    let (Call::Txn { mops }, Some(Unfinished { results, rebalanced, .. })) = (call, Unfinished::of(outcome))
+    else {
+        return argument(call);
+    };
+    let parts: Vec<_> = mops.iter().enumerate().map(|(place, mop)| (mop, results.get(place))).collect();
+    let parts = joined(&parts, |(mop, result)| self::mop(mop, *result));
+    format!("[{parts}], :rebalance-log [{{:keys [{}]}}]", joined(&rebalanced, |key| key.0))
+}
+
 fn result_value(call: &Call, reply: &Reply) -> String {
+    if matches!(call, Call::Assign { .. }) && !call.is_own() {
+        let seek = match Resume::of(reply) {
+            Resume::Kept => "",
+            Resume::Beginning => ", :seek-to-beginning? true",
+            Resume::Committed | Resume::Rebalanced => ", :seek-to-committed? true",
+        };
+        return argument(call) + seek;
+    }
     if let Some(result) = reply.as_own() {
         return of_json(&result);
     }
@@ -139,7 +161,10 @@ fn result_value(call: &Call, reply: &Reply) -> String {
             return format!("[{}]", joined(&parts, |(mop, result)| self::mop(mop, Some(result))));
         }
         Reply::Balances(all) => {
-            return format!("{{{}}}", joined(all, |(key, balance)| format!("{} {balance}", key.0)));
+            return format!(
+                "{{{}}}",
+                joined(all, |(key, balance)| format!("{} {}", key.0, balances::show(*balance)))
+            );
         }
         Reply::Leader(leader) => {
             return leader

@@ -1,5 +1,7 @@
 //! The outcomes of operations. `docs/reference/outcomes.md` decides the hard cases.
 
+use super::compat::balances;
+use super::compat::logs::{Unfinished, plain_reason};
 use crate::ledger::LogPage;
 use crate::{Key, NodeId, ProcessId, Value};
 use serde::{Deserialize, Serialize};
@@ -165,6 +167,9 @@ fn value_or_nil(value: Option<Value>) -> String {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(Unfinished { outcome, results, .. }) = Unfinished::of(self) {
+            return write!(f, "{outcome}, after {}", listed(&results, MopResult::to_string));
+        }
         match self {
             Outcome::Ok(Reply::Done) => f.write_str("ok"),
             Outcome::Ok(reply) => write!(f, "ok {reply}"),
@@ -191,7 +196,9 @@ impl fmt::Display for Reply {
             Reply::Is(yes) => yes.to_string(),
             Reply::Held(None) => "held".to_owned(),
             Reply::Held(Some(token)) => format!("held with token {token}"),
-            Reply::Balances(all) => listed(all, |(key, balance)| format!("{key}:{balance}")),
+            Reply::Balances(all) => {
+                listed(all, |(key, balance)| format!("{key}:{}", balances::show(*balance)))
+            }
             Reply::Leader(None) => "no leader".to_owned(),
             Reply::Leader(Some((node, term))) => format!("{node} in term {term}"),
             Reply::Changes(changes) => listed(changes, |(revision, value)| format!("{revision}:{value}")),
@@ -226,7 +233,7 @@ impl fmt::Display for FailReason {
             FailReason::Stopping => f.write_str("the node is shutting down"),
             FailReason::Aborted => f.write_str("aborted"),
             FailReason::NotHeld => f.write_str("the client does not hold the lock"),
-            FailReason::Other(why) => f.write_str(why),
+            FailReason::Other(why) => f.write_str(plain_reason(why)),
         }
     }
 }
@@ -238,7 +245,7 @@ impl fmt::Display for UnknownReason {
             UnknownReason::Disconnected => f.write_str("disconnected"),
             UnknownReason::Deposed => f.write_str("leader deposed"),
             UnknownReason::Unfinished => f.write_str("run ended"),
-            UnknownReason::Other(why) => f.write_str(why),
+            UnknownReason::Other(why) => f.write_str(plain_reason(why)),
         }
     }
 }

@@ -18,6 +18,8 @@ pub(crate) struct CallParser {
     pub dialect: Dialect,
     /// Whether a read that returned nil has an unknown result.
     pub nil_is_unknown: bool,
+    /// Whether an increment has completed with another number than its amount.
+    pub increments_return_sums: bool,
     syntax: Syntax,
     /// The strings that were appended to texts, to split later reads of these texts.
     pieces: BTreeSet<Box<str>>,
@@ -67,7 +69,16 @@ struct Target {
 impl CallParser {
     pub fn new(syntax: Syntax, nil_is_unknown: bool) -> CallParser {
         let (names, dialect) = (Names::default(), Dialect::default());
-        CallParser { names, dialect, nil_is_unknown, syntax, pieces: BTreeSet::new(), echoes: 0, scope: None }
+        CallParser {
+            names,
+            dialect,
+            nil_is_unknown,
+            increments_return_sums: false,
+            syntax,
+            pieces: BTreeSet::new(),
+            echoes: 0,
+            scope: None,
+        }
     }
 
     /// Returns the syntax of the file: EDN or JSON.

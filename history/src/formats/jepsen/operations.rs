@@ -2,11 +2,11 @@
 
 use super::calls::Request;
 use super::completions::{DeferredEvent, placeholders, without};
-use super::record::{Record, RecordType};
+use super::reasons;
+use super::record::{Record, RecordType, is_true};
 use super::{Acquisitions, Pending, RecordConverter};
-use super::{reasons, rebalance};
 use crate::formats::numbering::SourceRecord;
-use crate::formats::processes::{INITIATOR, REBALANCED};
+use crate::formats::processes::INITIATOR;
 use crate::formats::syntax::lexer::Tape;
 use crate::formats::{ReadError, forms};
 use crate::{
@@ -33,7 +33,8 @@ impl RecordConverter<'_> {
             return Err(self.malformed(line, why));
         }
         let request = self.calls.request(tape, record).map_err(garbled)?;
-        self.open.insert(process, Pending { line, time: self.time, request: request.clone() });
+        let seeks = is_true(tape, record.seek_to_beginning);
+        self.open.insert(process, Pending { line, time: self.time, request: request.clone(), seeks });
         if request == Request::Ignored {
             let f = record.f.and_then(|f| tape.word(f)).unwrap_or_default();
             *self.ignored.entry(String::from_utf8_lossy(f).into_owned()).or_default() += 1;
@@ -75,7 +76,7 @@ impl RecordConverter<'_> {
         record: &Record,
     ) -> Result<(), ReadError> {
         let garbled = |why: String| ReadError::Garbled { line, why };
-        let Some(Pending { request, time, .. }) = self.open.remove(&process) else {
+        let Some(Pending { request, time, seeks, .. }) = self.open.remove(&process) else {
             let why = format!(
                 "{} completes a call that it never made, or completed already",
                 self.process_name(process)
@@ -93,12 +94,15 @@ impl RecordConverter<'_> {
         if kind == RecordType::Ok && matches!(invocation.call, Call::Acquire { .. } | Call::Release { .. }) {
             self.identify(process, tape, record);
         }
+        let mut rebalanced = Vec::new();
         let outcome = match kind {
             RecordType::Fail => {
-                Outcome::Fail(reasons::fail_reason(&invocation.call, &mut self.calls, tape, record))
+                let reason = reasons::fail_reason(&invocation.call, &mut self.calls, tape, record);
+                self.with_results(Outcome::Fail(reason), &invocation.call, tape, record)
             }
             RecordType::Info | RecordType::Invoke => {
-                Outcome::Unknown(reasons::unknown_reason(&mut self.calls, tape, record))
+                let reason = reasons::unknown_reason(&mut self.calls, tape, record);
+                self.with_results(Outcome::Unknown(reason), &invocation.call, tape, record)
             }
             // A read has no effect, so one of unknown result is equivalent to a failed one.
             RecordType::Ok if self.calls.is_unknown_read(&invocation, tape, record) => {
@@ -109,9 +113,10 @@ impl RecordConverter<'_> {
                 if let Some(stamp) = record.stamp(tape) {
                     self.add_event(line, Event::Stamped { process: ProcessId(process), stamp })?;
                 }
-                if let Some(log) = record.rebalance {
-                    let keys = self.calls.rebalanced(tape, log).map_err(garbled)?;
-                    return self.rebalance(line, ProcessId(process), &keys, &invocation.call, &mut reply);
+                match invocation.call {
+                    Call::Assign { .. } => reply = self.resume(seeks, tape, record).reply(),
+                    Call::Txn { .. } => rebalanced = self.rebalanced(tape, record).map_err(garbled)?,
+                    _ => {}
                 }
                 if self.is_abbreviated(record)
                     && let (Call::Txn { mops }, Reply::Txn(results)) = (&invocation.call, &mut reply)
@@ -127,7 +132,8 @@ impl RecordConverter<'_> {
         if outcome.is_unknown() {
             self.calls.names.processes.crash(process);
         }
-        self.add_event(line, Event::Complete { process: ProcessId(process), outcome })
+        self.add_event(line, Event::Complete { process: ProcessId(process), outcome })?;
+        if rebalanced.is_empty() { Ok(()) } else { self.add_rebalance(line, ProcessId(process), rebalanced) }
     }
 
     /// Whether a record has neither a function nor an invocation, like those in the tests of Elle.
@@ -236,36 +242,6 @@ impl RecordConverter<'_> {
         Ok(())
     }
 
-    /// Completes a transaction during which the partitions of its consumer were rebalanced.
-    fn rebalance(
-        &mut self,
-        line: usize,
-        process: ProcessId,
-        keys: &[Key],
-        call: &Call,
-        reply: &mut Reply,
-    ) -> Result<(), ReadError> {
-        let messages = match (call, &mut *reply) {
-            (Call::Txn { mops }, Reply::Txn(results)) => rebalance::take(keys, mops, results),
-            _ => Vec::new(),
-        };
-        let shared = || Call::Assign { keys: keys.to_vec(), shared: true };
-        if !messages.is_empty() {
-            self.add_operation(line, REBALANCED, shared(), Reply::Done)?;
-        }
-        for message in &messages {
-            let polled = Reply::Txn(vec![MopResult::Messages(vec![*message])]);
-            self.add_operation(line, REBALANCED, Call::Txn { mops: vec![Mop::Poll] }, polled)?;
-        }
-        let outcome = Outcome::Ok(std::mem::replace(reply, Reply::Done));
-        self.add_event(line, Event::Complete { process, outcome })?;
-        // The consumer may continue at any offset.
-        if !messages.is_empty() && !self.calls.dialect.completions_only {
-            self.add_operation(line, process, shared(), Reply::Done)?;
-        }
-        Ok(())
-    }
-
     /// Adds a phase event before the first final read, which runs after all changes: checkers use the phase.
     fn phase(&mut self, line: usize, is_final: bool) -> Result<(), ReadError> {
         if self.is_final == is_final || self.calls.dialect.completions_only {
@@ -327,7 +303,7 @@ impl RecordConverter<'_> {
         self.add_event_of(line, source_record, true, Event::Complete { process, outcome: Outcome::Ok(reply) })
     }
 
-    fn add_event(&mut self, line: usize, event: Event) -> Result<(), ReadError> {
+    pub(super) fn add_event(&mut self, line: usize, event: Event) -> Result<(), ReadError> {
         let source_record = self.numbering.source_record();
         if self.calls.dialect.completions_only {
             self.late.push(DeferredEvent { line, source_record, time: self.last, event });

@@ -35,6 +35,9 @@ pub(crate) struct Record {
     pub error: Option<usize>,
     /// The field `:rebalance-log`: the partitions that a consumer lost or gained during the call.
     pub rebalance: Option<usize>,
+    /// The fields `:seek-to-beginning?` and `:seek-to-committed?` of an assignment.
+    pub seek_to_beginning: Option<usize>,
+    pub seek_to_committed: Option<usize>,
     final_flag: Option<usize>,
     start: Option<usize>,
     commit: Option<usize>,
@@ -62,6 +65,8 @@ impl Record {
                 b"index" => record.index = Some(value),
                 b"error" => record.error = Some(value),
                 b"rebalance-log" | b"rebalance_log" => record.rebalance = Some(value),
+                b"seek-to-beginning?" => record.seek_to_beginning = Some(value),
+                b"seek-to-committed?" => record.seek_to_committed = Some(value),
                 b"final?" => record.final_flag = Some(value),
                 b"start-ts" => record.start = Some(value),
                 b"commit-ts" => record.commit = Some(value),
@@ -78,7 +83,14 @@ impl Record {
     /// Whether the value at this place of the tape is that of a field that Jepsen defines.
     pub fn is_defined(&self, place: usize) -> bool {
         let Record { kind, process, f, value, key, time, index, error, rebalance, final_flag, .. } = *self;
-        let more = [self.start, self.commit, self.lease, self.logged];
+        let more = [
+            self.start,
+            self.commit,
+            self.lease,
+            self.logged,
+            self.seek_to_beginning,
+            self.seek_to_committed,
+        ];
         [kind, process, f, value, key, time, index, error, rebalance, final_flag]
             .iter()
             .chain(&more)
@@ -124,7 +136,7 @@ impl Record {
 
     /// Whether the record belongs to the final phase of a test, after all changes.
     pub fn is_final(&self, tape: &Tape) -> bool {
-        self.final_flag.is_some_and(|last| tape.node(last) == Node::Bool(true))
+        is_true(tape, self.final_flag)
     }
 
     /// Returns when a log wrote the operation, in nanoseconds since 1970.
@@ -141,6 +153,11 @@ impl Record {
     pub fn lease(&self, tape: &Tape) -> Option<u64> {
         natural(tape, self.lease)
     }
+}
+
+/// Whether this place of the tape has the value true.
+pub(crate) fn is_true(tape: &Tape, at: Option<usize>) -> bool {
+    at.is_some_and(|at| tape.node(at) == Node::Bool(true))
 }
 
 /// Returns the integer at this place of the tape; `None` if there is no integer, or a negative one.

@@ -5,6 +5,7 @@ use super::record::{Record, natural};
 use crate::formats::names::NameKind;
 use crate::formats::syntax::lexer::{Node, Syntax, Tape};
 use crate::formats::{Naming, forms};
+use crate::internal::NO_BALANCE;
 use crate::{Call, Key, Mop, MopResult, NodeId, Reply, Value};
 use std::sync::Arc;
 
@@ -33,6 +34,9 @@ impl CallParser {
     fn parse_reply(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Reply> {
         let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
         let call = &invocation.call;
+        if let Some(sum) = self.new_sum(invocation, tape, record)? {
+            return Ok(Reply::Count(sum));
+        }
         let inner = if invocation.keyed && !matches!(call, Call::Cas { .. }) {
             self.unnamed(call, tape, value)?
         } else {
@@ -86,6 +90,19 @@ impl CallParser {
                 Reply::Done
             }
         })
+    }
+
+    /// Returns the sum with which an increment completes, as in Jepsen's test of Dgraph. Most clients repeat the amount instead,
+    /// so a number that equals it is a sum only after the file has had one that does not.
+    fn new_sum(&mut self, invocation: &Invocation, tape: &Tape, record: &Record) -> ParseResult<Option<i64>> {
+        let Call::Increment { by, .. } = invocation.call else { return Ok(None) };
+        let value = record.value.filter(|value| tape.node(*value) != Node::Nil);
+        let value = if invocation.keyed { self.unnamed(&invocation.call, tape, value)? } else { value };
+        let Some(number) = value.and_then(|value| forms::integer(tape, value)) else { return Ok(None) };
+
+        let is_decrement = record.f.and_then(|f| tape.word(f)).is_some_and(|f| f.starts_with(b"dec"));
+        self.increments_return_sums |= number != if is_decrement { by.wrapping_neg() } else { by };
+        Ok(self.increments_return_sums.then_some(number))
     }
 
     /// Returns whether a read outside of transactions returned nil, and nil stands for an unknown result.
@@ -188,7 +205,8 @@ impl CallParser {
         Ok(Reply::Txn(results))
     }
 
-    fn result(&mut self, mop: &Mop, tape: &Tape, place: Option<usize>) -> ParseResult<MopResult> {
+    /// Parses the result of a micro-operation, which is at this place of the tape.
+    pub(super) fn result(&mut self, mop: &Mop, tape: &Tape, place: Option<usize>) -> ParseResult<MopResult> {
         let place = place.filter(|place| tape.node(*place) != Node::Nil);
         Ok(match mop {
             Mop::Write { .. } | Mop::Append { .. } => MopResult::Done,
@@ -228,8 +246,7 @@ impl CallParser {
         Ok(messages)
     }
 
-    /// Parses balances by account, or as a list. An account without a balance is left out, so that it counts as
-    /// missing.
+    /// Parses balances by account, or as a list.
     fn balances(&mut self, tape: &Tape, place: Option<usize>) -> ParseResult<Vec<(Key, i64)>> {
         let mut balances = Vec::new();
         let Some(place) = place else { return Ok(balances) };
@@ -245,10 +262,11 @@ impl CallParser {
                 Some(account) => self.key(tape, account)?,
                 None => self.names.number_key(number as i64)?,
             };
-            if tape.node(balance) != Node::Nil {
-                balances
-                    .push((key, forms::integer(tape, balance).ok_or("a balance must be a 64-bit integer")?));
-            }
+            let balance = match tape.node(balance) {
+                Node::Nil => NO_BALANCE,
+                _ => forms::integer(tape, balance).ok_or("a balance must be a 64-bit integer")?,
+            };
+            balances.push((key, balance));
         }
         Ok(balances)
     }
@@ -261,20 +279,6 @@ impl CallParser {
             changes.push((revision, self.element(tape, value)?));
         }
         Ok(changes)
-    }
-
-    /// Returns the partitions that a consumer lost or gained during a transaction. `log` is the position of its
-    /// rebalance log on the tape.
-    pub fn rebalanced(&mut self, tape: &Tape, log: usize) -> ParseResult<Vec<Key>> {
-        let mut keys = Vec::new();
-        for event in tape.inside(log) {
-            for (_, all) in tape.pairs(event).filter(|(field, _)| tape.word(*field) == Some(b"keys")) {
-                for key in tape.inside(all) {
-                    keys.push(self.key(tape, key)?);
-                }
-            }
-        }
-        Ok(keys)
     }
 }
 

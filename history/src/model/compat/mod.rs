@@ -3,7 +3,9 @@
 //! A [`History`](crate::History) offers its events in these types, so operations of the user, newer faults, triggers and the links of
 //! clients are encoded in them. Only this module knows how. All other code converts to the types of [`internal`](super::internal).
 
+pub(crate) mod balances;
 mod clients;
+pub(crate) mod logs;
 pub mod own;
 pub mod own_fault;
 pub(crate) mod renamed;

@@ -7,6 +7,8 @@ mod fault;
 mod traffic;
 mod trigger;
 
+pub use super::compat::balances::NO_BALANCE;
+pub use super::compat::logs::{Resume, Unfinished};
 pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;
