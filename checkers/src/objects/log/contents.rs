@@ -1,0 +1,269 @@
+//! What a history shows about the messages of each log, and the anomalies that follow from that alone.
+//!
+//! Operations are named by their places in the order of the invocations.
+
+use super::operations::Operation;
+use crate::Anomaly;
+use history::{Key, Value};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+pub(super) type Logs = BTreeMap<Key, Contents>;
+
+/// What the history shows about one log.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub messages: BTreeMap<Value, Message>,
+    /// The messages at each offset, each with an operation that shows it there.
+    places: BTreeMap<u64, Vec<(Value, usize)>>,
+    /// The offsets that successful polls returned, each with the first event at which one returned it or a higher one.
+    reached: BTreeMap<u64, usize>,
+}
+
+/// What the history shows about one message.
+#[derive(Default)]
+pub(super) struct Message {
+    /// The operations that may have sent it, once for each send.
+    pub senders: Vec<usize>,
+    /// The first operation that certainly failed to send it.
+    failed: Option<usize>,
+    /// Its offsets, each with an operation that shows it there.
+    offsets: Vec<(u64, usize)>,
+    /// The first operation that polled it.
+    pub polled_by: Option<usize>,
+    /// The first committed transaction that polled it.
+    read_by: Option<usize>,
+    /// The first operation of unknown outcome that polled it.
+    taken_by: Option<usize>,
+    /// The first successful operation that polled it.
+    received_by: Option<usize>,
+}
+
+impl Message {
+    /// Returns the operation that sent it, unless there may be several or none.
+    pub fn sender(&self) -> Option<usize> {
+        if let [only] = self.senders[..] { Some(only) } else { None }
+    }
+
+    /// Returns a committed transaction that sent it.
+    pub fn committed_by(&self, ops: &[Operation<'_>]) -> Option<usize> {
+        self.senders.iter().copied().find(|sender| ops[*sender].has_committed())
+    }
+
+    /// Returns whether a successful operation polled it.
+    pub fn is_received(&self) -> bool {
+        self.received_by.is_some()
+    }
+
+    pub fn lowest_offset(&self) -> Option<u64> {
+        self.offsets.iter().map(|(offset, _)| *offset).min()
+    }
+
+    /// Returns whether it was acknowledged, but no successful poll returned it.
+    pub fn is_unseen(&self, ops: &[Operation<'_>]) -> bool {
+        !self.is_received() && self.senders.iter().any(|sender| ops[*sender].op.outcome.is_ok())
+    }
+}
+
+/// Collects the messages of all logs, and marks the transactions of unknown outcome that have committed.
+pub(super) fn gather(ops: &mut [Operation<'_>]) -> Logs {
+    let mut logs = Logs::new();
+    for (place, it) in ops.iter().enumerate() {
+        for (key, _, value) in it.sends() {
+            let message = logs.entry(key).or_default().messages.entry(value).or_default();
+            if it.op.outcome.is_fail() {
+                message.failed.get_or_insert(place);
+            } else {
+                message.senders.push(place);
+            }
+        }
+        for (key, offset, value) in it.polled() {
+            logs.entry(key).or_default().add_polled(offset, value, place, it);
+        }
+    }
+
+    for message in logs.values().flat_map(|log| log.messages.values()) {
+        if let Some(sender) = message.sender().filter(|sender| ops[*sender].op.outcome.is_unknown()) {
+            ops[sender].proved_by = ops[sender].proved_by.or(message.received_by);
+        }
+    }
+
+    for (place, it) in ops.iter().enumerate().filter(|(_, it)| it.has_committed()) {
+        for (key, offset, value) in it.sends() {
+            if let Some(offset) = offset {
+                logs.entry(key).or_default().put(offset, value, place);
+            }
+        }
+        for (key, _, value) in it.polled() {
+            logs.entry(key).or_default().messages.entry(value).or_default().read_by.get_or_insert(place);
+        }
+    }
+
+    for log in logs.values_mut() {
+        let mut first = usize::MAX;
+        for event in log.reached.values_mut().rev() {
+            first = first.min(*event);
+            *event = first;
+        }
+    }
+    logs
+}
+
+impl Contents {
+    /// Records that an operation shows a message at an offset.
+    fn put(&mut self, offset: u64, value: Value, by: usize) -> &mut Message {
+        let (values, message) =
+            (self.places.entry(offset).or_default(), self.messages.entry(value).or_default());
+        // A broken log may have many messages at one offset, or one message at many, so the shorter list is searched.
+        let is_known = match values.len() < message.offsets.len() {
+            true => values.iter().any(|(other, _)| *other == value),
+            false => message.offsets.iter().any(|(other, _)| *other == offset),
+        };
+        if !is_known {
+            values.push((value, by));
+            message.offsets.push((offset, by));
+        }
+        message
+    }
+
+    fn add_polled(&mut self, offset: u64, value: Value, place: usize, by: &Operation<'_>) {
+        let message = self.put(offset, value, place);
+        message.polled_by.get_or_insert(place);
+        if by.op.outcome.is_unknown() {
+            message.taken_by.get_or_insert(place);
+        }
+        if let (true, Some(completed)) = (by.op.outcome.is_ok(), by.op.completed) {
+            message.received_by.get_or_insert(place);
+            let first = self.reached.entry(offset).or_insert(completed);
+            *first = completed.min(*first);
+        }
+    }
+
+    /// Returns the number of offsets that have a message.
+    pub fn offsets(&self) -> usize {
+        self.places.len()
+    }
+
+    /// Returns the first of these offsets that has a message.
+    pub fn first_in(&self, offsets: Range<u64>) -> Option<u64> {
+        self.places.range(offsets).next().map(|(offset, _)| *offset)
+    }
+
+    /// Finds offsets with several messages, and messages with several offsets.
+    pub fn contradictions(&self, key: Key, ops: &[Operation<'_>]) -> Vec<Anomaly> {
+        let mut found = Vec::new();
+        for (offset, values) in self.places.iter().filter(|(_, values)| values.len() > 1) {
+            let (all, events) = evidence(values, ops);
+            let (why, poll) = self.proof(values, ops).unzip();
+            let explanation = format!("Offset {offset} of {key} holds {all}.{}", why.unwrap_or_default());
+            found.push(Anomaly::new("inconsistent offset", key, explanation, events.into_iter().chain(poll)));
+        }
+
+        // A message that was sent twice may be there twice.
+        for (value, message) in
+            self.messages.iter().filter(|(_, it)| it.offsets.len() > it.senders.len().max(1))
+        {
+            let (all, events) = evidence(&message.offsets, ops);
+            found.push(Anomaly::new(
+                "duplicate",
+                key,
+                format!("{value} is in {key} at the offsets {all}."),
+                events,
+            ));
+        }
+        found
+    }
+
+    /// Says why the offset of a message counts if only a send of unknown outcome shows it, and returns the poll that proves it.
+    fn proof(&self, values: &[(Value, usize)], ops: &[Operation<'_>]) -> Option<(String, usize)> {
+        let is_unpolled = |value| self.messages.get(value).is_some_and(|message| message.polled_by.is_none());
+        let mut unpolled = values.iter().filter(|(value, _)| is_unpolled(value));
+        let (value, poll) = unpolled.find_map(|(value, by)| Some((value, ops[*by].proved_by?)))?;
+        let why = format!(
+            " The transaction that sent {value} has committed, because another of its messages was polled."
+        );
+        Some((why, ops[poll].op.invoked))
+    }
+
+    /// Finds messages that were polled although no send can have taken effect.
+    pub fn unwritten(&self, key: Key, ops: &[Operation<'_>]) -> Vec<Anomaly> {
+        let anomaly = |(value, message): (&Value, &Message)| {
+            let Some(failed) = message.failed.map(|failed| &ops[failed]) else {
+                let explanation = format!("{value} was polled from {key}, but never sent.");
+                return Some(Anomaly::new(
+                    "unsent message",
+                    key,
+                    explanation,
+                    [ops[message.polled_by?].op.invoked],
+                ));
+            };
+            let events = [failed.op.invoked, ops[message.read_by?].op.invoked];
+            let hint = failed.failure_hint();
+            let explanation =
+                format!("{value} was polled from {key}, although sending it had certainly failed.{hint}");
+            Some(Anomaly::new("aborted read", key, explanation, events))
+        };
+        self.messages.iter().filter(|(_, message)| message.senders.is_empty()).filter_map(anomaly).collect()
+    }
+}
+
+/// Returns messages or offsets as text, and the invocations of the operations that show them.
+fn evidence<T: Copy + Ord + ToString>(shown: &[(T, usize)], ops: &[Operation<'_>]) -> (String, Vec<usize>) {
+    let mut shown = shown.to_vec();
+    shown.sort_unstable();
+    let names: Vec<String> = shown.iter().map(|(what, _)| what.to_string()).collect();
+    (names.join(" and "), shown.iter().map(|(_, by)| ops[*by].op.invoked).collect())
+}
+
+/// The offsets of each log that a consumer has passed without receiving their messages.
+pub(super) struct Passed(Vec<((Key, u64), (Key, u64))>);
+
+impl Passed {
+    pub fn new(ranges: Vec<(Key, Range<u64>)>) -> Passed {
+        let mut ranges: Vec<_> =
+            ranges.into_iter().map(|(key, it)| ((key, it.start), (key, it.end))).collect();
+        ranges.sort_unstable();
+        // Each range gets the farthest end so far, so that one search finds an offset.
+        for place in 1..ranges.len() {
+            ranges[place].1 = ranges[place].1.max(ranges[place - 1].1);
+        }
+        Passed(ranges)
+    }
+
+    fn contains(&self, offset: (Key, u64)) -> bool {
+        let before = &self.0[..self.0.partition_point(|(start, _)| *start <= offset)];
+        before.last().is_some_and(|(_, end)| offset < *end)
+    }
+}
+
+/// Finds the committed messages that no successful poll returned, although one returned a higher offset.
+pub(super) fn losses(ops: &[Operation<'_>], logs: &Logs, passed: &Passed) -> Vec<Anomaly> {
+    let hiding = ops.iter().position(Operation::may_hide_messages);
+    let loss = |key: Key, log: &Contents, value: Value, message: &Message| {
+        let (sender, offset) = (&ops[message.committed_by(ops)?].op, message.lowest_offset()?);
+        let (_, reached) = log.reached.range(offset.checked_add(1)?..).next()?;
+        let (highest, _) = log.reached.last_key_value()?;
+
+        // A consumer that crashed may have committed its offsets, so that the next one began behind the message.
+        let may_be_taken = hiding.into_iter().chain(message.taken_by).any(|by| ops[by].op.invoked < *reached);
+        if may_be_taken && !passed.contains((key, offset)) {
+            return None;
+        }
+
+        let how = if sender.outcome.is_ok() { "acknowledged" } else { "committed" };
+        let polled =
+            if message.polled_by.is_some() { "polled by no successful call" } else { "never polled" };
+        let explanation = format!(
+            "The message {value}, {how} at offset {offset} of {key}, was {polled}, although polls reached offset {highest}."
+        );
+        let events = message.polled_by.map(|by| ops[by].op.invoked).into_iter().chain([sender.invoked]);
+        Some(Anomaly::new("lost write", key, explanation, events))
+    };
+
+    let mut found = Vec::new();
+    for (key, log) in logs {
+        let unreceived = log.messages.iter().filter(|(_, message)| !message.is_received());
+        found.extend(unreceived.filter_map(|(value, message)| loss(*key, log, *value, message)));
+    }
+    found
+}

@@ -1,0 +1,69 @@
+//! Operations on logs with all results that their clients received, whatever the outcome.
+
+use crate::explanation::hints;
+use history::internal::Unfinished;
+use history::{Call, Key, Mop, MopResult, Op, Outcome, Reply, Value};
+use std::borrow::Cow;
+
+/// An operation. Only transactions have micro-operations.
+pub(super) struct Operation<'h> {
+    pub op: Op<'h>,
+    pub mops: &'h [Mop],
+    /// The results of the first micro-operations.
+    results: Cow<'h, [MopResult]>,
+    /// The logs that moved during a transaction that did not succeed.
+    pub rebalanced: Vec<Key>,
+    /// The place of a successful operation that polled one of its messages, if its own outcome is unknown.
+    pub proved_by: Option<usize>,
+}
+
+impl<'h> Operation<'h> {
+    pub fn of(op: Op<'h>) -> Operation<'h> {
+        let mops = if let Call::Txn { mops } = op.call { &mops[..] } else { &[] };
+        let (results, rebalanced) = match (op.outcome, Unfinished::of(op.outcome)) {
+            (Outcome::Ok(Reply::Txn(results)), _) => (Cow::Borrowed(&results[..]), Vec::new()),
+            (_, Some(unfinished)) => (Cow::Owned(unfinished.results), unfinished.rebalanced),
+            _ => (Cow::default(), Vec::new()),
+        };
+        Operation { op, mops, results, rebalanced, proved_by: None }
+    }
+
+    pub fn has_committed(&self) -> bool {
+        self.op.outcome.is_ok() || self.proved_by.is_some()
+    }
+
+    /// Returns the messages that it sent, in order, each with its offset if the client received one.
+    pub fn sends(&self) -> impl Iterator<Item = (Key, Option<u64>, Value)> {
+        self.mops.iter().enumerate().filter_map(|(place, mop)| match (mop, self.results.get(place)) {
+            (Mop::Send { key, value }, Some(MopResult::Offset(offset))) => Some((*key, *offset, *value)),
+            (Mop::Send { key, value }, _) => Some((*key, None, *value)),
+            _ => None,
+        })
+    }
+
+    /// Returns the result of each poll; `None` where the client received none.
+    fn polls(&self) -> impl Iterator<Item = Option<&[(Key, u64, Value)]>> {
+        let polls = self.mops.iter().enumerate().filter(|(_, mop)| **mop == Mop::Poll);
+        polls.map(|(place, _)| match self.results.get(place) {
+            Some(MopResult::Messages(messages)) => Some(&messages[..]),
+            _ => None,
+        })
+    }
+
+    /// Returns the messages that it polled, in order.
+    pub fn polled(&self) -> impl Iterator<Item = (Key, u64, Value)> {
+        self.polls().flatten().flatten().copied()
+    }
+
+    /// Returns whether it may have consumed messages that the history does not show.
+    pub fn may_hide_messages(&self) -> bool {
+        self.op.outcome.is_unknown() && self.polls().any(|messages| messages.is_none())
+    }
+
+    /// Returns the hint that a failure may have been recorded wrongly, or nothing.
+    pub fn failure_hint(&self) -> String {
+        let unfinished = Unfinished::of(self.op.outcome);
+        let outcome = unfinished.as_ref().map_or(self.op.outcome, |unfinished| &unfinished.outcome);
+        hints::misrecorded(hints::ambiguous_failure(outcome))
+    }
+}
