@@ -19,9 +19,9 @@ use crate::transactions::internal::Level;
 use crate::transactions::isolation::{ambiguous_name_advice, known_names};
 use crate::transactions::rules::bank::BankTotal;
 use crate::{
-    Ascent, Atomicity, Bank, Checker, ConditionalInsert, CounterBounds, Earlier, Election, Errors, FinalSet,
-    InsertOrder, Isolation, Leases, Linearizable, Log, LogPattern, LongFork, Monotonic, Sequential, Sessions,
-    SetFull, Staleness, Stats, TornCommit, TotalQueue, UniqueIds, Watch,
+    Ascent, Atomicity, Bank, Checker, ConditionalInsert, Earlier, Election, Errors, FinalSet, InsertOrder,
+    Isolation, Leases, Linearizable, Log, LogPattern, LongFork, Monotonic, Sequential, Sessions, SetFull,
+    Staleness, Stats, TornCommit, TotalQueue, UniqueIds, Watch,
 };
 use aliases::{ALIASES, Alias};
 pub(crate) use guess::CallFilter;
@@ -206,7 +206,7 @@ pub const MODELS: &[ModelInfo] = &[
             "counters with reads between the certain and the possible sum",
             |level| match level {
                 "eventual" => Box::new(EventualCounter),
-                _ => Box::new(CounterBounds),
+                _ => Box::new(counter::bounds::CounterResults),
             },
         )
     },

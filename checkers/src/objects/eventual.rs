@@ -2,7 +2,7 @@
 //!
 //! *Eventual consistency*: replicas converge after the last change (Vogels, *Eventually Consistent*, CACM 52(1),
 //! 2009). Reads may be stale as long as there are changes, so only final reads count: those of the final phase that
-//! were invoked after the last change was acknowledged. If no final phase is recorded, the last read of each process
+//! were invoked after the last change was acknowledged. If no phases are recorded, the last read of each process
 //! after that change counts; an earlier one may have come before the replicas converged.
 //!
 //! * A counter must show the sum of all acknowledged increments and of some of those with an unknown outcome. These
@@ -13,11 +13,12 @@
 //! another. Takes O(n log n), and for counters time in the number of sums of unknown increments, which is limited.
 
 use crate::explanation::hints;
+use crate::objects::counter::sums::Sums;
 use crate::objects::set::additions::{additions, impossible, set_reads};
 use crate::objects::set::set_full::{SetFull, Tally};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, Event, History, Key, Op, Outcome, Phase, ProcessId, Reply, TimedEvent};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Checks that the final reads of a counter agree with each other and with the acknowledged increments.
 #[derive(Debug, Clone, Copy, Default)]
@@ -26,9 +27,6 @@ pub(crate) struct EventualCounter;
 /// Checks that the final reads of a set contain all acknowledged elements. Sets with removals are not supported.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct EventualSet;
-
-/// The largest number of sums of unknown increments to keep. Above it, only their range is used.
-const MAX_SUMS: usize = 1 << 12;
 
 /// The phases of a history: the event at which each begins, and whether it is a final phase.
 struct Phases(Vec<(usize, bool)>);
@@ -53,7 +51,8 @@ impl Phases {
         let settled = acked.filter_map(|op| op.completed).max();
         let counts = |op: &Op<'_>| op.call.is_read() && op.outcome.is_ok() && Some(op.invoked) > settled;
         let reads = ops.iter().copied().filter(counts);
-        if self.0.iter().any(|(_, is_final)| *is_final) {
+        // A run that has phases, but no final one, has ended before the replicas had to converge.
+        if !self.0.is_empty() {
             return reads.filter(|op| self.is_final(op.invoked)).collect();
         }
         let mut last: BTreeMap<ProcessId, Op<'h>> = BTreeMap::new();
@@ -61,36 +60,6 @@ impl Phases {
         let mut last: Vec<Op<'h>> = last.into_values().collect();
         last.sort_unstable_by_key(|op| op.invoked);
         last
-    }
-}
-
-/// The possible sums of increments with an unknown outcome.
-struct Sums {
-    low: i128,
-    high: i128,
-    /// Every sum of some of them, or `None` if there are too many.
-    all: Option<BTreeSet<i128>>,
-}
-
-impl Sums {
-    fn of(increments: impl Iterator<Item = i128>) -> Sums {
-        let mut sums = Sums { low: 0, high: 0, all: Some(BTreeSet::from([0])) };
-        for by in increments {
-            let end = if by < 0 { &mut sums.low } else { &mut sums.high };
-            *end += by;
-            if let Some(all) = &mut sums.all {
-                let more: Vec<i128> = all.iter().map(|sum| sum + by).collect();
-                all.extend(more);
-                if all.len() > MAX_SUMS {
-                    sums.all = None;
-                }
-            }
-        }
-        sums
-    }
-
-    fn has(&self, sum: i128) -> bool {
-        self.all.as_ref().map_or((self.low..=self.high).contains(&sum), |all| all.contains(&sum))
     }
 }
 
@@ -102,17 +71,20 @@ struct Shown<'h> {
 }
 
 impl EventualCounter {
-    fn check_key(key: Key, phases: &Phases, ops: &[Op<'_>], anomalies: &mut Vec<Anomaly>) -> usize {
-        let increments = |ok: bool| {
-            let of = move |op: &Op<'_>| match op.call {
-                Call::Increment { by, .. } if ok && op.outcome.is_ok() => Some(i128::from(*by)),
-                Call::Increment { by, .. } if !ok && op.outcome.is_unknown() => Some(i128::from(*by)),
+    /// Returns the number of final reads, and whether all sums of the unknown increments were known.
+    fn check_key(key: Key, phases: &Phases, ops: &[Op<'_>], anomalies: &mut Vec<Anomaly>) -> (usize, bool) {
+        let increments = |is_chosen: fn(&Outcome) -> bool| {
+            ops.iter().filter_map(move |op| match op.call {
+                Call::Increment { by, .. } if is_chosen(op.outcome) => Some(*by),
                 _ => None,
-            };
-            ops.iter().filter_map(of)
+            })
         };
-        let certain: i128 = increments(true).sum();
-        let unknown = Sums::of(increments(false));
+        let certain: i128 = increments(Outcome::is_ok).map(i128::from).sum();
+        let mut amounts: Vec<i64> = increments(Outcome::is_unknown).filter(|by| *by != 0).collect();
+        amounts.sort_unstable_by_key(|by| by.unsigned_abs());
+        let mut unknown = Sums::new(amounts.iter().copied());
+        amounts.iter().for_each(|by| unknown.add(*by));
+
         let mut shown: BTreeMap<i128, Shown<'_>> = BTreeMap::new();
         let reads = phases.reads(ops);
         for op in &reads {
@@ -126,7 +98,7 @@ impl EventualCounter {
             let explanation = format!(
                 "The final value of {key} was read as {}, but the acknowledged increments add up to {certain}{}.",
                 of.count,
-                if unknown.low == unknown.high { "" } else { ", and no increments of unknown outcome fit" }
+                if amounts.is_empty() { "" } else { ", and no increments of unknown outcome fit" }
             );
             let events = [Some(of.first.invoked), of.first.completed].into_iter().flatten();
             anomalies.push(Anomaly::new("wrong count", key, explanation, events));
@@ -134,7 +106,7 @@ impl EventualCounter {
         if anomalies.iter().all(|anomaly| anomaly.key != Some(key)) {
             anomalies.extend(differing(key, &shown, &unknown));
         }
-        reads.len()
+        (reads.len(), unknown.is_exact)
     }
 }
 
@@ -152,19 +124,40 @@ fn differing(key: Key, shown: &BTreeMap<i128, Shown<'_>>, unknown: &Sums) -> Opt
     Some(Anomaly::new("diverged", key, explanation, events.flatten()))
 }
 
+/// Returns the summary of a valid history, in which `unread` objects were changed but have no final read.
+fn final_summary(reads: usize, unread: usize) -> String {
+    let summary = format!("{reads} final reads agree with each other and with the acknowledged changes");
+    if unread == 0 {
+        summary
+    } else {
+        format!("{summary}; not checked: {unread} objects without a final read")
+    }
+}
+
 impl Checker for EventualCounter {
     fn name(&self) -> &'static str {
         "counter"
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (phases, mut anomalies, mut reads) = (Phases::of(history), Vec::new(), 0);
+        let (phases, mut anomalies) = (Phases::of(history), Vec::new());
+        let (mut reads, mut unread, mut inexact) = (0, 0, 0);
         for (key, ops) in history.by_key() {
-            reads += EventualCounter::check_key(key, &phases, &ops, &mut anomalies);
+            let (count, is_exact) = EventualCounter::check_key(key, &phases, &ops, &mut anomalies);
+            reads += count;
+            unread +=
+                usize::from(count == 0 && ops.iter().any(|op| matches!(op.call, Call::Increment { .. })));
+            inexact += usize::from(count > 0 && !is_exact);
         }
+
         let unknown_reason =
             (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
-        let summary = format!("{reads} final reads agree with each other and with the acknowledged changes");
+        let mut summary = final_summary(reads, unread);
+        if inexact > 0 {
+            summary += &format!(
+                "; {inexact} counters have so many possible sums that only their bounds were checked"
+            );
+        }
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
     }
 }
@@ -175,7 +168,7 @@ impl Checker for EventualSet {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut tally, mut reads) = (Vec::new(), Tally::default(), 0);
+        let (mut anomalies, mut tally, mut reads, mut unread) = (Vec::new(), Tally::default(), 0, 0);
         let phases = Phases::of(history);
         for (key, ops) in history.by_key() {
             if ops.iter().any(|op| matches!(op.call, Call::Remove { .. })) {
@@ -186,6 +179,7 @@ impl Checker for EventualSet {
             anomalies.extend(impossible(key, &additions(&ops), &set_reads(&ops)));
             let end = phases.reads(&ops);
             reads += end.len();
+            unread += usize::from(end.is_empty() && ops.iter().any(|op| matches!(op.call, Call::Add { .. })));
             let changes = ops.iter().copied().filter(|op| !op.call.is_read());
             let mut ops: Vec<Op<'_>> = changes.chain(end).collect();
             ops.sort_unstable_by_key(|op| op.invoked);
@@ -193,7 +187,7 @@ impl Checker for EventualSet {
         }
         let unknown_reason =
             (reads == 0).then(|| hints::ends_early("no read succeeded after the last change"));
-        let summary = format!("{reads} final reads agree with each other and with the acknowledged changes");
+        let summary = final_summary(reads, unread);
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("final reads", reads)
     }
 }
@@ -255,6 +249,23 @@ mod tests {
             let (found, names) = checked(&EventualCounter, text);
             assert_eq!((found, names.as_str()), (verdict, name.trim_end_matches(',')), "{text}");
         }
+    }
+
+    #[test]
+    fn a_run_that_ends_before_its_final_phase_accuses_no_replica() {
+        let mut history = History::new();
+        history.push(Time(0), Event::Phase(Phase::Main)).unwrap();
+        for entry in script("A inc 2 ok; B count 0; A@1 add 1 ok; B@1 elements []").entries() {
+            history.push(entry.time, entry.event.clone()).unwrap();
+        }
+        assert_eq!(EventualCounter.report(&history).verdict, Verdict::Unknown);
+        assert_eq!(EventualSet.report(&history).verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn the_summary_counts_objects_without_a_final_read() {
+        let report = EventualCounter.report(&history("A inc 2 ok; A@1 inc 3 ok; | A count 2"));
+        assert!(report.summary.ends_with("not checked: 1 objects without a final read"), "{report}");
     }
 
     #[test]

@@ -1,18 +1,59 @@
-//! Checks that reads of a counter are within bounds.
+//! Checks each result of a counter against the increments that can have counted.
 //!
 //! A read must lie between the sum of increments that certainly counted when it began, and the sum of those that may
-//! have counted when it ended. These are the semantics of Jepsen's `counter` checker, for increments of either sign.
-//! In addition, as long as no decrement was invoked, a read that begins after another ended must not return less.
+//! have counted when it ended. These are the semantics of Jepsen's `counter` checker, for increments of either sign. As in
+//! Maelstrom's `pn-counter`, some of the uncertain increments must also add up to it. In addition, as long as no decrement was
+//! invoked, a read that begins after another ended must not return less.
 //!
-//! Both rules are necessary, but not sufficient; the model `exact-counter` decides linearizability. Takes O(n log n).
+//! These rules are necessary, but not sufficient; the model `exact-counter` decides linearizability. Takes O(n log n), because
+//! the search for sums has a limited number of steps for each operation.
 
+use super::sums::Sums;
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, Op, Outcome, Reply};
+use std::collections::BTreeMap;
 
-/// Checks that each read of a counter lies between the smallest and the largest possible sum of the increments.
+/// Checks that each read of a counter is a sum of the increments that can have counted by then.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CounterBounds;
+
+/// Checks like [`CounterBounds`], and also the sums that increments returned. Such an increment counts as atomic.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct CounterResults;
+
+/// The steps that the search for sums may take at first, and how many it gains with each result.
+const STEPS: (usize, usize) = (1 << 22, 1 << 9);
+
+/// A value of a counter that an operation returned.
+#[derive(Clone, Copy)]
+struct Seen {
+    invoked: usize,
+    completed: usize,
+    count: i128,
+    /// The amount that the operation added itself.
+    own: i128,
+}
+
+impl Seen {
+    fn of(op: &Op<'_>, with_increments: bool) -> Option<Seen> {
+        let own = match op.call {
+            Call::Count { .. } => 0,
+            Call::Increment { by, .. } if with_increments => i128::from(*by),
+            _ => return None,
+        };
+        let Outcome::Ok(Reply::Count(count)) = op.outcome else { return None };
+        Some(Seen { invoked: op.invoked, completed: op.completed?, count: i128::from(*count), own })
+    }
+
+    /// Says what happened to the counter: `was read as 5`.
+    fn phrase(&self) -> String {
+        match self.own {
+            0 => format!("was read as {}", self.count),
+            by => format!("was incremented by {by} to {}", self.count),
+        }
+    }
+}
 
 /// The sum of amounts over the history. It is exact, because later amounts may bring a large sum back into 64 bits.
 #[derive(Default)]
@@ -67,11 +108,11 @@ impl<'h> Increments<'h> {
         Increments { certain: certain.map(Sum::of), possible: possible.map(Sum::of), unclear, shrinks }
     }
 
-    /// Returns the smallest and the largest possible result of a read with this invocation and return.
-    fn bounds(&self, invoked: usize, completed: usize) -> (i128, i128) {
+    /// Returns the smallest and the largest possible result of an operation.
+    fn bounds(&self, &Seen { invoked, completed, own, .. }: &Seen) -> (i128, i128) {
         let low = self.certain[0].before(invoked) + self.possible[1].before(completed);
         let high = self.possible[0].before(completed) + self.certain[1].before(invoked);
-        (low, high)
+        (low + own.max(0), high + own.min(0))
     }
 
     /// Returns the failure reason of an increment, if increments that failed for such reasons explain a result out of
@@ -95,62 +136,191 @@ impl Checker for CounterBounds {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut reads, mut widest) = (Vec::new(), 0, 0);
-        for (key, ops) in history.by_key() {
-            let increments = Increments::of(&ops);
-            let mut seen = Vec::new();
-            for op in &ops {
-                let (Call::Count { .. }, Outcome::Ok(Reply::Count(count)), Some(completed)) =
-                    (op.call, op.outcome, op.completed)
-                else {
-                    continue;
-                };
-                reads += 1;
-                let (low, high) = increments.bounds(op.invoked, completed);
-                widest = widest.max(high - low);
-                seen.push((op.invoked, completed, *count));
-                let sum = i128::from(*count);
-                if sum < low || sum > high {
-                    let hint = hints::misrecorded(increments.explains(completed, sum, (low, high)));
-                    let possible = match low == high {
-                        true => format!("its increments add up to {low}"),
-                        false => format!("can only be between {low} and {high}"),
-                    };
-                    let explanation = format!("{key} was read as {count}, but {possible}.{hint}");
-                    anomalies.push(Anomaly::new("out of bounds", key, explanation, [op.invoked, completed]));
-                }
-            }
-            seen.retain(|(_, completed, _)| increments.shrinks.is_none_or(|shrinks| *completed < shrinks));
-            backwards(key, &seen, &mut anomalies);
-        }
-        let unknown_reason = (reads == 0).then(|| hints::too_little("no read of a counter succeeded"));
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("{reads} reads are within their bounds"),
-        )
-        .measure("reads", reads)
-        .measure("widest bounds", widest)
+        check(history, false)
     }
 }
 
-/// Finds reads that return less than a read that had ended before they began. The reads must be in the order of their
-/// invocation.
-fn backwards(key: Key, reads: &[(usize, usize, i64)], anomalies: &mut Vec<Anomaly>) {
-    let mut ended: Vec<&(usize, usize, i64)> = reads.iter().collect();
-    ended.sort_unstable_by_key(|(_, completed, _)| *completed);
-    let mut ended = ended.into_iter().peekable();
-    let mut largest: Option<&(usize, usize, i64)> = None;
-    for (invoked, completed, count) in reads {
-        while let Some(read) = ended.next_if(|(_, end, _)| end < invoked) {
-            largest = largest.filter(|largest| largest.2 >= read.2).or(Some(read));
+impl Checker for CounterResults {
+    fn name(&self) -> &'static str {
+        CounterBounds.name()
+    }
+
+    fn supports_online(&self) -> bool {
+        true
+    }
+
+    fn check(&self, history: &History, _: &Budget) -> Report {
+        check(history, true)
+    }
+}
+
+/// Checks the results of reads, and those of increments if `with_increments` is set.
+fn check(history: &History, with_increments: bool) -> Report {
+    let (mut anomalies, mut reads, mut widest) = (Vec::new(), 0, 0);
+    let mut search = SumSearch { steps: STEPS.0, undecided: 0 };
+    for (key, ops) in history.by_key() {
+        let increments = Increments::of(&ops);
+        let mut seen: Vec<Seen> = ops.iter().filter_map(|op| Seen::of(op, with_increments)).collect();
+        reads += seen.len();
+
+        let mut inside = Vec::new();
+        for it in &seen {
+            let (low, high) = increments.bounds(it);
+            widest = widest.max(high - low);
+            if low < it.count && it.count < high {
+                inside.push(*it);
+            } else if it.count != low && it.count != high {
+                let hint = hints::misrecorded(increments.explains(it.completed, it.count, (low, high)));
+                let possible = match low == high {
+                    true => format!("its increments add up to {low}"),
+                    false => format!("can only be between {low} and {high}"),
+                };
+                let explanation = format!("{key} {}, but {possible}.{hint}", it.phrase());
+                anomalies.push(Anomaly::new("out of bounds", key, explanation, [it.invoked, it.completed]));
+            }
         }
-        if let Some((first, end, seen)) = largest.filter(|(_, _, seen)| seen > count) {
-            let explanation = format!("{key} was read as {seen}, and by a read that began later as {count}.");
-            let events = [*first, *end, *invoked, *completed];
+        anomalies.extend(search.impossible(key, &ops, &increments, inside));
+
+        seen.retain(|it| increments.shrinks.is_none_or(|shrinks| it.completed < shrinks));
+        backwards(key, &seen, &mut anomalies);
+        overlapping(key, seen, &mut anomalies);
+    }
+
+    let unknown_reason = (reads == 0).then(|| hints::too_little("no read of a counter succeeded"));
+    let mut summary = format!("{reads} reads are within their bounds");
+    if search.undecided > 0 {
+        summary += &format!(
+            "; not checked for {} of them: that some increments add up to the result",
+            search.undecided
+        );
+    }
+    Report::conclude(CounterBounds.name(), anomalies, unknown_reason, summary)
+        .measure("reads", reads)
+        .measure("widest bounds", widest)
+}
+
+/// Searches for increments that add up to each result.
+struct SumSearch {
+    /// The steps that are left. They do not depend on the time, so neither does the verdict.
+    steps: usize,
+    /// The number of results with too many possible sums.
+    undecided: usize,
+}
+
+impl SumSearch {
+    /// Finds the results that no increments add up to.
+    fn impossible(
+        &mut self,
+        key: Key,
+        ops: &[Op<'_>],
+        increments: &Increments<'_>,
+        mut seen: Vec<Seen>,
+    ) -> Vec<Anomaly> {
+        let amount = |op: &Op<'_>| match op.call {
+            Call::Increment { by, .. } if !op.outcome.is_fail() => Some(*by),
+            _ => None,
+        };
+        let mut unknown = Sums::new(ops.iter().filter_map(amount));
+        let mut later = ops.iter().filter_map(|op| Some((op, amount(op)?))).peekable();
+        // The invocation and the amount of each acknowledged increment so far, by its completion.
+        let mut acked: BTreeMap<Option<usize>, (usize, i64)> = BTreeMap::new();
+
+        let mut found = Vec::new();
+        seen.sort_unstable_by_key(|it| it.completed);
+        for it in seen {
+            while let Some((op, by)) = later.next_if(|(op, _)| op.invoked < it.completed) {
+                if op.outcome.is_ok() {
+                    acked.insert(op.completed, (op.invoked, by));
+                } else {
+                    unknown.add(by);
+                }
+            }
+
+            let concurrent =
+                acked.range(Some(it.invoked)..).filter(|(_, (invoked, _))| *invoked != it.invoked);
+            let certain = increments.certain.iter().map(|sum| sum.before(it.invoked)).sum::<i128>() + it.own;
+            match self.adds_up(&unknown, concurrent.map(|(_, (_, by))| *by), it.count - certain) {
+                Some(true) => {}
+                None => self.undecided += 1,
+                Some(false) => {
+                    let explanation = format!(
+                        "{key} {}, but the increments that certainly count add up to {certain}, and no choice of the \
+                         concurrent and unknown ones makes up the difference.",
+                        it.phrase()
+                    );
+                    found.push(Anomaly::new(
+                        "impossible count",
+                        key,
+                        explanation,
+                        [it.invoked, it.completed],
+                    ));
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns whether one of the `unknown` sums and some `concurrent` amounts add up to `sum`; `None` if there are too many.
+    fn adds_up(&mut self, unknown: &Sums, concurrent: impl Iterator<Item = i64>, sum: i128) -> Option<bool> {
+        self.steps += STEPS.1;
+        if unknown.is_exact && unknown.has(sum) {
+            return Some(true);
+        }
+
+        let mut amounts: Vec<i64> = concurrent.take(self.steps + 1).collect();
+        self.spend(amounts.len() + unknown.cost())?;
+        // Small amounts close the gaps that large ones would leave.
+        amounts.sort_unstable_by_key(|by| by.unsigned_abs());
+        let mut sums = unknown.clone();
+        for by in amounts {
+            self.spend(sums.cost())?;
+            sums.add(by);
+        }
+        if sums.has(sum) { sums.is_exact.then_some(true) } else { Some(false) }
+    }
+
+    fn spend(&mut self, steps: usize) -> Option<()> {
+        let left = self.steps.checked_sub(steps);
+        self.steps = left.unwrap_or(0);
+        left.map(drop)
+    }
+}
+
+/// Finds operations that began at a lower value than one that had ended before them. They must be in the order of their
+/// invocation.
+fn backwards(key: Key, seen: &[Seen], anomalies: &mut Vec<Anomaly>) {
+    let mut ended: Vec<&Seen> = seen.iter().collect();
+    ended.sort_unstable_by_key(|it| it.completed);
+    let mut ended = ended.into_iter().peekable();
+    let mut largest: Option<&Seen> = None;
+    for it in seen {
+        while let Some(earlier) = ended.next_if(|earlier| earlier.completed < it.invoked) {
+            largest = largest.filter(|largest| largest.count >= earlier.count).or(Some(earlier));
+        }
+        if let Some(first) = largest.filter(|first| first.count > it.count - it.own) {
+            let later = match it.own {
+                0 => format!("was read as {} by a read that began later", it.count),
+                _ => format!("{} by a call that began later", it.phrase()),
+            };
+            let explanation = format!("{key} {}, and {later}.", first.phrase());
+            let events = [first.invoked, first.completed, it.invoked, it.completed];
             anomalies.push(Anomaly::new("counter went backwards", key, explanation, events));
         }
+    }
+}
+
+/// Finds increments of a growing counter of which neither began at the sum of the other or above.
+fn overlapping(key: Key, mut seen: Vec<Seen>, anomalies: &mut Vec<Anomaly>) {
+    seen.retain(|it| it.own > 0);
+    seen.sort_by_key(|it| it.count);
+    for (first, second) in seen.iter().zip(seen.iter().skip(1)).filter(|(a, b)| b.count - b.own < a.count) {
+        let explanation = format!(
+            "{key} {}, and {}. Neither sum can contain the other increment.",
+            first.phrase(),
+            second.phrase()
+        );
+        let events = [first.invoked, first.completed, second.invoked, second.completed];
+        anomalies.push(Anomaly::new("lost update", key, explanation, events));
     }
 }
 
@@ -212,6 +382,23 @@ mod tests {
             assert_eq!(report.verdict, Verdict::Invalid);
             assert_eq!(report.anomalies[0].story.contains(":info (unknown)"), has_hint, "{count} {reason}");
         }
+    }
+
+    #[test]
+    fn a_read_is_a_sum_of_increments_unless_there_are_too_many_sums() {
+        for (text, verdict) in [
+            ("A inc 9 ok; B inc 4 ?; C inc -3 ?; D count 10", Verdict::Valid),
+            ("A inc 9 ok; B inc 4 ?; C inc -3 ?; D count 11", Verdict::Invalid),
+            ("A inc 10 ok (; B inc 10 ok (; C count 15; A ); B )", Verdict::Invalid),
+            ("A inc 5 ?; B inc 2 fail; C count 2", Verdict::Invalid),
+        ] {
+            assert_eq!(CounterBounds.report(&script(text)).verdict, verdict, "{text}");
+        }
+
+        let unknown =
+            ('A'..='P').zip(0..).map(|(process, power)| format!("{process} inc {} ?; ", 3i64.pow(power)));
+        let report = CounterBounds.report(&script(&(unknown.collect::<String>() + "Z count 2")));
+        assert!(report.verdict == Verdict::Valid && report.summary.contains("not checked for 1"), "{report}");
     }
 
     #[test]

@@ -3,6 +3,9 @@
 pub(crate) mod bounds;
 mod equal_steps;
 mod growing;
+pub(crate) mod sums;
+#[cfg(test)]
+mod tests;
 
 use crate::{Budget, FastPath, Interpretation, Item, Model, Object};
 use history::{Call, Op, Outcome, Reply};

@@ -1,0 +1,67 @@
+//! The sums that some of several increments can have.
+
+/// The largest number of ranges to keep. With more, only the least and the greatest sum are kept.
+const MAX_RANGES: usize = 1 << 12;
+
+/// The sums of all subsets of some amounts.
+#[derive(Clone)]
+pub(crate) struct Sums {
+    /// A divisor of all amounts. Counted in it, the sums of real workloads soon have no gaps.
+    unit: i128,
+    /// The first and the last sum of each range, in units and in ascending order.
+    ranges: Vec<(i128, i128)>,
+    /// Whether the ranges contain only sums that are possible.
+    pub is_exact: bool,
+}
+
+impl Sums {
+    /// Starts with the sum of no amount. Only those in `amounts` may be added.
+    pub fn new(amounts: impl Iterator<Item = i64>) -> Sums {
+        let divisor = |mut a: u64, mut b: u64| {
+            while b != 0 {
+                (a, b) = (b, a % b);
+            }
+            a
+        };
+        let unit = amounts.map(i64::unsigned_abs).fold(0, divisor).max(1);
+        Sums { unit: unit.into(), ranges: vec![(0, 0)], is_exact: true }
+    }
+
+    /// Adds an amount that may count or not.
+    pub fn add(&mut self, amount: i64) {
+        let by = i128::from(amount) / self.unit;
+        if let [(low, high)] = &mut self.ranges[..]
+            && (by.abs() <= *high - *low + 1 || !self.is_exact)
+        {
+            (*low, *high) = (*low + by.min(0), *high + by.max(0));
+            return;
+        }
+
+        let shifted: Vec<_> = self.ranges.iter().map(|(low, high)| (low + by, high + by)).collect();
+        self.ranges.extend(shifted);
+        self.ranges.sort();
+        self.ranges.dedup_by(|next, last| {
+            let touches = next.0 <= last.1 + 1;
+            if touches {
+                last.1 = last.1.max(next.1);
+            }
+            touches
+        });
+
+        if let (true, [(low, _), .., (_, high)]) = (self.ranges.len() > MAX_RANGES, &self.ranges[..]) {
+            (self.ranges, self.is_exact) = (vec![(*low, *high)], false);
+        }
+    }
+
+    /// Returns false only if no subset has this sum.
+    pub fn has(&self, sum: i128) -> bool {
+        let units = sum / self.unit;
+        let range = self.ranges.get(self.ranges.partition_point(|(_, high)| *high < units));
+        sum % self.unit == 0 && range.is_some_and(|(low, _)| *low <= units)
+    }
+
+    /// Returns about how many steps a copy or an addition takes.
+    pub fn cost(&self) -> usize {
+        self.ranges.len()
+    }
+}
