@@ -1,7 +1,8 @@
 //! Bank accounts: transfers move money, and never create or lose any.
 //!
-//! Every complete read of all balances returns the known accounts, one balance each, and always the same total.
-//! Semantics of Jepsen's `bank` checker. If a read returns another total, the explanation names the transfers that
+//! Every complete read of all balances returns only known accounts, one balance each, and always the same total. These are the
+//! semantics of Jepsen's `bank` checker. An empty account may be left out, unless the accounts are given.
+//! If a read returns another total, the explanation names the transfers that
 //! would account for the difference if only one half of them was visible. Takes one pass over the reads, and another
 //! over the transfers for each of the first wrong totals.
 //!
@@ -9,6 +10,7 @@
 
 use crate::explanation::hints;
 use crate::{Anomaly, Budget, Checker, Report};
+use history::internal::NO_BALANCE;
 use history::{Call, EventNumber, History, Key, Op, Outcome, Reply};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +24,8 @@ pub struct Bank {
     /// The expected sum of all balances. If this is `None`, the sum before the first transfer is expected, or if that was
     /// not read, the earliest sum that lasted.
     pub total: Option<i64>,
-    /// The accounts that every read must return. If this is `None`, those that the first read returned.
+    /// The accounts that every read must return. If this is `None`, a read may return those of the first read, and
+    /// those that a transfer has named.
     pub accounts: Option<BTreeSet<Key>>,
     /// Whether balances may be negative. If not, a negative balance is an anomaly.
     pub overdraft: bool,
@@ -77,25 +80,25 @@ impl Bank {
                 _ => None,
             })
             .collect();
-        let Some((_, first)) = reads.first() else {
+        let Some((_, first)) = reads.iter().min_by_key(|(op, _)| op.completed) else {
             return Report::unknown(self.name(), hints::too_little("no read of all balances succeeded"));
         };
         let total = self.total.map_or_else(|| initial_total(history, &reads), i128::from);
-        let accounts = self.accounts.clone().unwrap_or_else(|| first.iter().map(|(key, _)| *key).collect());
+        let named = named_accounts(history, first);
         let (mut anomalies, mut wrong_totals) = (Vec::new(), 0);
         for (op, all) in &reads {
-            let shown: BTreeSet<Key>;
-            let accounts = if fixed {
-                &accounts
-            } else {
-                shown = all.iter().map(|(key, _)| *key).collect();
-                &shown
+            let is_account = |key: &Key| match &self.accounts {
+                Some(accounts) => accounts.contains(key),
+                None => !fixed || named.get(key).is_some_and(|since| Some(*since) < op.completed),
             };
             let hint = |difference| {
                 wrong_totals += 1;
                 if wrong_totals > EXPLAINED { String::new() } else { half_visible(history, op, difference) }
             };
-            for (name, explanation) in self.anomalies_of(all, total, accounts, hint) {
+            // If only the total counts, an account without a balance is like one that was left out.
+            let counted: Vec<_> =
+                all.iter().copied().filter(|(_, balance)| fixed || *balance != NO_BALANCE).collect();
+            for (name, explanation) in self.anomalies_of(&counted, total, is_account, hint) {
                 anomalies.push(Anomaly::new(
                     name,
                     None,
@@ -117,6 +120,18 @@ impl Bank {
         .measure("transfers", transfers)
         .measure("total", total)
     }
+}
+
+/// Returns the accounts of the first read and of all transfers, each with the event from which on it may exist.
+fn named_accounts(history: &History, first: &[(Key, i64)]) -> BTreeMap<Key, usize> {
+    let mut accounts: BTreeMap<Key, usize> = first.iter().map(|(key, _)| (*key, 0)).collect();
+    for op in history.ops() {
+        if let Call::Transfer { from, to, .. } = op.call {
+            accounts.entry(*from).or_insert(op.invoked);
+            accounts.entry(*to).or_insert(op.invoked);
+        }
+    }
+    accounts
 }
 
 /// A successful read of all accounts, with the balances.
@@ -158,7 +173,11 @@ fn most_frequent(totals: impl Iterator<Item = i128>) -> i128 {
 }
 
 fn sum(balances: &[(Key, i64)]) -> i128 {
-    balances.iter().map(|(_, balance)| i128::from(*balance)).sum()
+    balances
+        .iter()
+        .filter(|(_, balance)| *balance != NO_BALANCE)
+        .map(|(_, balance)| i128::from(*balance))
+        .sum()
 }
 
 impl Bank {
@@ -168,24 +187,26 @@ impl Bank {
         &self,
         all: &[(Key, i64)],
         total: i128,
-        accounts: &BTreeSet<Key>,
+        is_account: impl Fn(&Key) -> bool,
         hint: impl FnOnce(i128) -> String,
     ) -> Vec<(&'static str, String)> {
         let mut found = Vec::new();
         let mut shown = BTreeSet::new();
         for (key, balance) in all {
-            if !accounts.contains(key) {
+            if !is_account(key) {
                 found
                     .push(("unexpected account", format!("A read returned {key}, which is not an account.")));
             } else if !shown.insert(*key) {
                 found.push(("unexpected account", format!("A read returned {key} twice.")));
             }
-            if *balance < 0 && !self.overdraft {
+            if *balance == NO_BALANCE {
+                found.push(("missing account", format!("A read returned no balance for {key}.")));
+            } else if *balance < 0 && !self.overdraft {
                 found
                     .push(("negative balance", format!("A read returned a balance of {balance} for {key}.")));
             }
         }
-        if let Some(missing) = accounts.iter().find(|key| !shown.contains(*key)) {
+        if let Some(missing) = self.accounts.iter().flatten().find(|key| !shown.contains(*key)) {
             found.push(("missing account", format!("A read did not return {missing}.")));
         } else if found.iter().all(|(name, _)| *name == "negative balance") && sum(all) != total {
             let seen = sum(all);
@@ -220,6 +241,8 @@ fn half_visible(history: &History, read: &Op<'_>, difference: i128) -> String {
 
 #[cfg(test)]
 mod tests {
+    mod oracle;
+
     use super::*;
     use crate::Verdict;
     use crate::testing::script::script;
@@ -232,7 +255,21 @@ mod tests {
             // S5: the total is right, one account is below zero.
             ("A balances [1:5 2:5]; B balances [1:-1 2:11]", false, Verdict::Invalid, "negative balance"),
             ("A balances [1:5 2:5]; B balances [1:-1 2:11]", true, Verdict::Valid, ""),
-            ("A balances [1:5 2:5]; B balances [1:10]", false, Verdict::Invalid, "missing account"),
+            // An account may exist only while it has money.
+            ("A balances [1:5 2:5]; A transfer 2 1 5 ok; B balances [1:10]", false, Verdict::Valid, ""),
+            ("A balances [1:9]; A transfer 1 2 4 ?; B balances [1:5 2:4]", false, Verdict::Valid, ""),
+            (
+                "A balances [1:9]; A transfer 1 2 4 ok; B balances [1:5]",
+                false,
+                Verdict::Invalid,
+                "wrong total",
+            ),
+            (
+                "A balances [1:9]; A transfer 1 2 4 ok; B balances [1:5 3:4]",
+                false,
+                Verdict::Invalid,
+                "unexpected account",
+            ),
             ("A balances [1:5 2:5]; B balances [1:5 2:5 3:0]", false, Verdict::Invalid, "unexpected account"),
             ("A balances [1:5 2:5]; B balances [1:5 2:0 2:5]", false, Verdict::Invalid, "unexpected account"),
             ("A transfer 1 2 3 ok", false, Verdict::Unknown, ""),
@@ -244,6 +281,17 @@ mod tests {
                 (verdict, name),
                 "{text}: {}",
                 report.summary
+            );
+        }
+    }
+
+    #[test]
+    fn accounts_that_are_given_must_be_in_every_read() {
+        let bank = Bank { accounts: Some([Key(1), Key(2)].into()), ..Bank::default() };
+        for (read, summary) in [("1:9", "1 × missing account"), ("1:9 2:0 3:0", "1 × unexpected account")] {
+            assert_eq!(
+                bank.report(&script(&format!("A transfer 1 3 0 ok; A balances [{read}]"))).summary,
+                summary
             );
         }
     }
