@@ -2,7 +2,7 @@
 
 use crate::catalog::CallFilter;
 use crate::checker::LEFT_OUT;
-use crate::{Budget, Checker, OnlineChecker, Report, weight};
+use crate::{Budget, Checker, OnlineChecker, Report, Verdict, weight};
 use history::{Event, History, ProcessId, TimedEvent};
 use rustc_hash::FxHashSet;
 
@@ -18,6 +18,8 @@ struct EventFilter {
     calls: CallFilter,
     /// The processes with an open call that belongs to another checker.
     foreign: FxHashSet<ProcessId>,
+    /// The number of reads that no checker gets.
+    dropped: usize,
 }
 
 impl FilteredChecker {
@@ -26,7 +28,7 @@ impl FilteredChecker {
     }
 
     fn filter(&self) -> EventFilter {
-        EventFilter { calls: self.calls.clone(), foreign: FxHashSet::default() }
+        EventFilter { calls: self.calls.clone(), foreign: FxHashSet::default(), dropped: 0 }
     }
 }
 
@@ -37,6 +39,7 @@ impl EventFilter {
                 let is_own = self.calls.includes(call);
                 if !is_own {
                     self.foreign.insert(*process);
+                    self.dropped += usize::from(self.calls.drops(call));
                 }
                 is_own
             }
@@ -45,6 +48,18 @@ impl EventFilter {
             _ => true,
         };
         if is_own { entry.clone() } else { TimedEvent { time: entry.time, event: LEFT_OUT } }
+    }
+
+    /// Makes a valid report unknown if reads were left out, because they may show an anomaly.
+    fn qualify(&self, mut report: Report) -> Report {
+        if self.dropped > 0 && report.verdict == Verdict::Valid {
+            report.verdict = Verdict::Unknown;
+            report.summary += &format!(
+                "; not checked: {} reads that may be of another kind of object; check each kind in a file of its own",
+                self.dropped
+            );
+        }
+        report
     }
 }
 
@@ -64,7 +79,9 @@ impl Checker for FilteredChecker {
         }
         own.set_id_info(history.id_info().clone());
         // The checker cannot use the memory that the copy takes.
-        self.checker.check(&own, &Budget { bytes: budget.bytes.saturating_sub(bytes), ..*budget })
+        filter.qualify(
+            self.checker.check(&own, &Budget { bytes: budget.bytes.saturating_sub(bytes), ..*budget }),
+        )
     }
 
     fn supports_online(&self) -> bool {
@@ -96,7 +113,7 @@ impl OnlineChecker for FilteredOnline<'_> {
     }
 
     fn finish(self: Box<Self>, budget: &Budget) -> Report {
-        self.online.finish(budget)
+        self.filter.qualify(self.online.finish(budget))
     }
 }
 
@@ -140,7 +157,8 @@ mod tests {
             ),
             ("A:balances{x:5}; A:leader n1@1; A:leader n2@1", vec![("bank", Valid), ("election", Invalid)]),
             // The read may be of a list or of a set, so neither checker gets it.
-            ("A:appk0 1; A:addk1 2; A:rk0{1}; A:rk1{2}", vec![("list", Valid), ("set-full", Unknown)]),
+            ("A:appk0 1; A:addk1 2; A:rk0{1}; A:rk1{2}", vec![("list", Unknown), ("set-full", Unknown)]),
+            ("A:[ax1]; A:[wz1]; A:[rznil]", vec![("rw-register", Unknown), ("list-append", Unknown)]),
         ] {
             let history = text::parse(script).unwrap_or_else(|error| panic!("{script}: {error}"));
             let reports = checked(&history);

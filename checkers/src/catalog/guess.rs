@@ -97,6 +97,25 @@ impl Guess {
         self.have_balances_changed && !self.calls.contains_key(&CallKind::Transfer)
     }
 
+    /// Returns what a guessed model does not check at its default level although the calls allow it, with the options that do.
+    /// A stricter model would accuse systems that never promised as much, so it is named instead of chosen.
+    #[doc(hidden)]
+    pub fn stricter_than(model: &str) -> Option<&'static str> {
+        Some(match model {
+            "counter" => "that the counter is linearizable; --model exact-counter checks that",
+            "set" => "that the set is linearizable; --model exact-set checks that",
+            "set-full" => {
+                "that reads are never stale; --expect linearizable and --model exact-set check that"
+            }
+            "queue" => {
+                "the order of the elements, and that none is delivered twice; --model fifo-queue, stack or priority-queue \
+                 checks both, and --expect exactly-once the second"
+            }
+            "unique-ids" => "that the ids ascend; --expect ascending checks that",
+            _ => return None,
+        })
+    }
+
     /// Returns the name of the model that applies to the history, such as `register`, or the first of [`Guess::models`] if
     /// several apply. Returns `None` if the history contains no calls.
     pub fn model(&self) -> Option<&'static str> {
@@ -118,6 +137,8 @@ impl Guess {
         let text = write && !register && !any(&[Add, Remove, Contains]) && (append || look);
         let ordered = text && !append && self.several;
         let set = any(&[Add, Remove, Contains]) || look && !append && !text;
+        // The other models of sets know neither removals nor searches.
+        let is_exact_set = any(&[Remove, Contains]);
         // Rows are added like the elements of a set, and read with their revisions.
         let rows = any(&[Add]) && any(&[Watch]) && !any(&[Remove, Contains, Elements, Write, Cas]);
         let looks = self.calls.get(&Elements).copied().unwrap_or(0);
@@ -134,8 +155,9 @@ impl Guess {
             ("insert-order", ordered),
             ("text", text && !ordered),
             ("list", append && !text),
-            ("set-full", set && looks > 1),
-            ("set", set && looks <= 1 && !rows),
+            ("exact-set", is_exact_set),
+            ("set-full", set && !is_exact_set && looks > 1),
+            ("set", set && !is_exact_set && looks <= 1 && !rows),
             ("unique-ids", any(&[NextId])),
             ("monotonic", rows),
             ("watch", any(&[Watch]) && !rows),
@@ -167,7 +189,7 @@ impl Guess {
             Some(model) if models.len() > 1 => {
                 let both = |one, other| models.contains(&one) && models.contains(&other);
                 let apart = both("list-append", "rw-register");
-                let unclear = both("list", "set") || both("list", "set-full");
+                let unclear = ["set", "set-full", "exact-set"].into_iter().any(|set| both("list", set));
                 Box::new(FilteredChecker::new(
                     checker,
                     CallFilter { model, apart, unclear, all: models.clone() },
@@ -211,6 +233,11 @@ impl CallFilter {
             _ => true,
         }
     }
+
+    /// Returns whether this is a read that no checker gets, although it may belong to `self.model`.
+    pub fn drops(&self, call: &Call) -> bool {
+        call.is_read() && belongs(call, self.model) && !self.includes(call)
+    }
 }
 
 /// Returns whether a call is one that this model supports.
@@ -231,7 +258,7 @@ fn belongs(call: &Call, model: &str) -> bool {
         "text" => &[Append, Write, Elements],
         "insert-order" => &[Write, Elements],
         "list" => &[Append, Elements],
-        "set" | "set-full" => &[Add, Remove, Contains, Elements],
+        "set" | "set-full" | "exact-set" => &[Add, Remove, Contains, Elements],
         "unique-ids" => &[NextId],
         "monotonic" => &[Add, Watch],
         "watch" => &[Watch, Write, Cas, Add],

@@ -235,6 +235,8 @@ fn the_model_is_guessed_from_the_calls() {
         ("A:enq1; A:deq1", Some("queue")),
         ("A:add1; A:r{1}", Some("set")),
         ("A:add1; A:r{1}; A:r{1}", Some("set-full")),
+        ("A:add1; A:hask0 1 no; A:r{1}", Some("exact-set")),
+        ("A:add1; A:remk0 1; A:r{}", Some("exact-set")),
         ("A:inc; A:r1", Some("counter")),
         ("A:balances{x:1}", Some("bank")),
         ("A:app1; A:w2; A:r{2}", Some("text")),
@@ -242,6 +244,28 @@ fn the_model_is_guessed_from_the_calls() {
         ("A:w1; A:w2; A:r{1,2}", Some("insert-order")),
     ] {
         assert_eq!(guessed(script).model(), model, "{script}");
+    }
+}
+
+#[test]
+fn a_guess_names_the_model_that_finds_what_it_allows() {
+    for (script, option) in [
+        ("A:inc[0,?]; B:r1[1,2]; C:inc[3,4]; D:r1[5,6]", "--model exact-counter"),
+        ("A:enq1; A:enq2; A:deq2; A:deq1", "--model fifo-queue"),
+        ("A:enq1; A:deq1; A:deq1", "--expect exactly-once"),
+        ("A:add1; A:r{}; A:r{1}", "--expect linearizable"),
+        ("A:add1; A:add2; A:r{2}; A:r{1,2}", "--model exact-set"),
+        ("A:idk0 8; A:idk0 7", "--expect ascending"),
+    ] {
+        let (history, model) = (text::parse(script).unwrap(), guessed(script).model().unwrap());
+        let verdict =
+            |model, level| lookup(model).unwrap().checker(level, true).unwrap().report(&history).verdict;
+        let stricter = match option.split_once(' ').unwrap() {
+            ("--model", other) => verdict(other, None),
+            (_, level) => verdict(model, Some(level)),
+        };
+        assert_eq!((verdict(model, None), stricter), (Verdict::Valid, Verdict::Invalid), "{script}");
+        assert!(Guess::stricter_than(model).unwrap().contains(option), "{script}");
     }
 }
 

@@ -56,7 +56,7 @@ impl Checker for ConditionalInsert {
             self.name(),
             anomalies,
             unknown_reason,
-            format!("exactly one insert succeeded for each of {contested} contested keys"),
+            format!("exactly one insert was acknowledged for each of {contested} contested keys"),
         )
         .measure("keys", keys)
         .measure("contested keys", contested)

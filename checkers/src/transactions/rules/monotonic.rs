@@ -105,7 +105,13 @@ impl Checker for Monotonic {
             }
             _ => None,
         };
-        let summary = format!("{row_count} rows in the order of their timestamps");
+        let mut summary = format!("{known} rows in the order of their timestamps");
+        if row_count > known {
+            summary += &format!(
+                "; not checked: the order of {} more, whose addition is not known",
+                row_count - known
+            );
+        }
         Report::conclude(self.name(), anomalies, unknown_reason, summary).measure("rows", row_count)
     }
 }

@@ -43,6 +43,15 @@ impl FinalRead {
     }
 }
 
+/// Returns the summary of a valid history with so many `visible` transactions, of which some were only partly read.
+fn summary(visible: usize, partly_read: usize) -> String {
+    let summary = format!("{visible} transactions are visible at the end");
+    match partly_read {
+        0 => format!("{summary}, each as a whole"),
+        _ => format!("{summary}; {partly_read} of them wrote keys without a final read"),
+    }
+}
+
 impl Checker for TornCommit {
     fn name(&self) -> &'static str {
         "torn commit"
@@ -62,7 +71,7 @@ impl Checker for TornCommit {
             txns.push((op, written));
         }
         let mut anomalies = Vec::new();
-        let mut complete = 0;
+        let (mut complete, mut partly_read) = (0, 0);
         for (op, written) in txns.iter().filter(|(op, _)| op.invoked < began) {
             let present = written.iter().filter(|(key, value)| {
                 final_values.get(key).is_some_and(|final_values| final_values.has_value(*value))
@@ -72,7 +81,10 @@ impl Checker for TornCommit {
                 final_values.get(key).is_some_and(|found| found.lacks(*key, *value, op, &writers))
             });
             let mut lacking: Vec<&(Key, Value)> = lacking.collect();
-            complete += usize::from(!present.is_empty() && lacking.is_empty());
+            let is_visible = !present.is_empty() && lacking.is_empty();
+            complete += usize::from(is_visible);
+            partly_read +=
+                usize::from(is_visible && written.iter().any(|(key, _)| !final_values.contains_key(key)));
             lacking.retain(|(key, _)| came_after_commit(op, key, &present, &final_values));
             let mut report = |name: &str, explanation: String| {
                 let reads = present
@@ -108,15 +120,10 @@ impl Checker for TornCommit {
         }
         let unknown_reason =
             (complete == 0).then(|| hints::ends_early("no final read contains a write of a transaction"));
-        Report::conclude(
-            self.name(),
-            anomalies,
-            unknown_reason,
-            format!("{complete} transactions are visible at the end, each as a whole"),
-        )
-        .measure("keys with a final read", final_values.len())
-        .measure("transactions visible at the end", complete)
-        .with_results(history)
+        Report::conclude(self.name(), anomalies, unknown_reason, summary(complete, partly_read))
+            .measure("keys with a final read", final_values.len())
+            .measure("transactions visible at the end", complete)
+            .with_results(history)
     }
 }
 
@@ -214,6 +221,14 @@ mod tests {
     use super::*;
     use crate::Verdict;
     use crate::testing::script::script;
+
+    #[test]
+    fn the_summary_calls_no_transaction_whole_that_was_only_partly_read() {
+        for (read, ending) in [("r1=7 r2=7", "each as a whole"), ("r1=7", "keys without a final read")] {
+            let report = TornCommit.report(&script(&format!("A txn w1=7 w2=7; B txn {read}")));
+            assert!(report.summary.ends_with(ending), "{report}");
+        }
+    }
 
     #[test]
     fn a_transaction_is_visible_as_a_whole() {
