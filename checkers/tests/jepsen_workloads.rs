@@ -8,7 +8,7 @@ use history::jsonl::ReadError;
 use history::{Event, History, Naming, Rng};
 use std::sync::Arc;
 use tribunal_checkers::catalog::{self, Guess};
-use tribunal_checkers::{Budget, Verdict};
+use tribunal_checkers::{Budget, Checker, Log, Verdict};
 
 /// Reads a history as Jepsen writes it. Returns it with the guessed model and the names of the file.
 fn read(text: &str) -> (History, Guess, Arc<Naming>) {
@@ -159,6 +159,217 @@ fn kafka_with_rebalances() {
     let wrong = start.replace("{0 [[0 7] [1 8]]}]]", "{0 [[0 7] [1 9]]}]]");
     let (actual, why) = verdict(&format!("{wrong}; :rebalance-log [{{:keys [0]}}]"), "");
     assert_eq!(actual, Verdict::Invalid, "{why}");
+}
+
+/// Returns records for transactions such as `1 info [:send 0 [3 7]] [:poll]`, and other calls such as `1 ok assign [0]`. Each
+/// ends before the next begins.
+fn log_calls(calls: &str) -> String {
+    let records = |call: &str| {
+        let [process, kind, rest] = call.trim().splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("{call}")
+        };
+        if !rest.starts_with('[') {
+            return format!("{process} invoke {rest}\n{process} {kind} {rest}\n");
+        }
+        let (mops, more) = rest.split_once(';').unwrap_or((rest, ""));
+        format!("{process} invoke txn [{mops}]\n{process} {kind} txn [{mops}];{more}\n")
+    };
+    calls.split('|').map(records).collect()
+}
+
+#[track_caller]
+fn expect_all(model: &str, cases: &[(String, &str)]) {
+    for (text, expected) in cases {
+        let (actual, why) = verdict(text, model);
+        let is_right = match *expected {
+            "valid" | "unknown" => actual.to_string() == *expected,
+            anomaly => why.contains(&format!("{anomaly:?}")),
+        };
+        assert!(is_right, "{expected}:\n{text}\n{why}");
+    }
+}
+
+#[test]
+fn a_log_is_not_valid_until_its_acknowledged_messages_were_polled() {
+    let sent = "0 ok [:send 0 [0 7]] | 0 ok [:send 0 [1 8]] | 0 ok [:send 1 [0 9]] | ";
+    let seek = "2 ok assign [0 1]; :seek-to-beginning? true";
+    let cases = [
+        (format!("{seek} | 2 ok [:poll {{0 [[0 7] [1 8]] 1 [[0 9]]}}]"), "valid"),
+        // The end of a log, a whole log, and all logs.
+        (format!("{seek} | 2 ok [:poll {{0 [[0 7]] 1 [[0 9]]}}] | 2 ok [:poll {{}}]"), "unknown"),
+        (format!("{seek} | 2 ok [:poll {{0 [[0 7] [1 8]]}}] | 2 ok [:poll {{1 []}}]"), "unknown"),
+        (format!("{seek} | 2 ok [:poll {{}}]"), "unknown"),
+        ("1 fail [:poll {1 [[0 9]]}] | 2 ok [:poll {0 [[0 7] [1 8]]}]".to_owned(), "unknown"),
+        // A consumer that crashed may have taken the first message, but not from one that reads from the beginning.
+        ("1 info [:poll] | 2 ok [:poll {0 [[1 8]] 1 [[0 9]]}]".to_owned(), "unknown"),
+        ("1 info [:poll {}] | 2 ok [:poll {0 [[1 8]] 1 [[0 9]]}]".to_owned(), "lost write"),
+        (format!("1 info [:poll] | {seek} | 2 ok [:poll {{0 [[1 8]] 1 [[0 9]]}}]"), "lost write"),
+    ];
+    expect_all("", &cases.map(|(calls, expected)| (log_calls(&format!("{sent}{calls}")), expected)));
+}
+
+#[test]
+fn transactions_that_did_not_succeed_show_offsets_and_messages() {
+    let (sent, read) =
+        ("0 ok [:send 0 [0 7]] | 0 ok [:send 0 [2 8]] | ", " | 9 ok [:poll {0 [[0 7] [2 8]]}]");
+    let proof = " | 2 ok [:poll {1 [[0 6]]}]";
+    let cases = [
+        // A send counts once a poll proves that its transaction has committed.
+        ("1 info [:send 0 [2 5]] [:send 1 6]".to_owned(), "valid"),
+        ("1 fail [:send 0 [2 5]]".to_owned(), "valid"),
+        (format!("1 info [:send 0 [2 5]] [:send 1 6]{proof}"), "inconsistent offset"),
+        (format!("1 info [:send 0 [1 5]] [:send 1 6]{proof}"), "lost write"),
+        (format!("1 info [:send 1 [4 6]]{proof}"), "duplicate"),
+        (format!("3 fail [:send 2 5] | 1 info [:poll {{2 [[0 5]]}}] [:send 1 6]{proof}"), "aborted read"),
+        // A poll always counts.
+        ("1 fail [:poll {0 [[0 8]]}]".to_owned(), "inconsistent offset"),
+        ("1 info [:poll {0 [[3 8]]}]".to_owned(), "duplicate"),
+        ("1 info [:poll {0 [[2 8] [0 7]]}]".to_owned(), "went back"),
+        ("1 info [:poll {0 [[2 8]]}] [:poll {0 [[0 7]]}]; :rebalance-log [{:keys [0]}]".to_owned(), "valid"),
+        ("1 fail [:poll {1 [[0 4]]}]".to_owned(), "unsent message"),
+        ("1 fail [:send 1 [0 4]] [:poll {1 [[0 4]]}]".to_owned(), "precommitted read"),
+        // After an abort the consumer gets the same messages again.
+        (
+            "1 ok [:poll {0 [[0 7]]}] | 1 fail [:poll {0 [[2 8]]}] | 1 ok [:poll {0 [[2 8]]}]".to_owned(),
+            "valid",
+        ),
+    ];
+    expect_all("", &cases.map(|(calls, expected)| (log_calls(&format!("{sent}{calls}{read}")), expected)));
+}
+
+#[test]
+fn results_of_a_failed_transaction_that_cannot_be_read_are_named() {
+    for (value, is_named) in [(":timeout", false), ("[[:poll {0 [[nil 1]]}]]", true), ("[[:send 0 1]]", true)]
+    {
+        let file = records(&format!("0 invoke poll [[:poll]]\n0 info poll {value}"));
+        let scanned =
+            formats::scan(Format::Edn, file.as_bytes(), &Options::default(), |_, _| Ok(())).unwrap();
+        assert_eq!(scanned.warnings.join("").contains("the results of 1 transactions"), is_named, "{value}");
+    }
+}
+
+/// Histories in which a consumer polls, selects logs, and polls again.
+fn assignments() -> Vec<(String, &'static str)> {
+    let start = "0 ok [:send 0 [0 7]] [:send 0 [1 8]] [:send 0 [2 9]] | 9 ok [:poll {0 [[0 7] [1 8] [2 9]]}] | \
+                 1 ok assign [0] | 1 ok [:poll {0 [[0 7]]}]";
+    let cases = [
+        ("1 ok assign [0 1]", "[1 8]", "valid"),
+        ("1 ok assign [0 1]", "[2 9]", "skipped"),
+        ("1 ok assign [0]", "[0 7]", "went back"),
+        ("1 fail assign [1]", "[2 9]", "skipped"),
+        ("1 ok assign [1] | 1 ok assign [0]", "[2 9]", "valid"),
+        ("1 ok assign [0]; :seek-to-beginning? true", "[0 7]", "valid"),
+        ("1 ok subscribe [0]", "[2 9]", "valid"),
+        // The result that Tribunal exports.
+        (":nemesis info event \"phase heal\" | 1 ok assign [0]", "[0 7]", "valid"),
+    ];
+    let history = |(calls, message, expected)| {
+        (log_calls(&format!("{start} | {calls} | 1 ok [:poll {{0 [{message}]}}]")), expected)
+    };
+    cases.map(history).into()
+}
+
+#[test]
+fn a_consumer_keeps_its_position_in_a_log_that_it_keeps() {
+    expect_all("", &assignments());
+    // A subscription of the client itself is no rebalance.
+    let calls =
+        "0 ok [:send 0 [0 7]] | 1 ok subscribe [0] | 1 ok [:poll {0 [[0 7] [0 7]]}] | 1 ok subscribe [0]";
+    expect_all("", &[(log_calls(calls), "went back in a transaction")]);
+}
+
+#[test]
+fn a_history_of_logs_keeps_its_verdict_when_it_is_written_again() {
+    let unfinished =
+        log_calls("0 ok [:send 0 [0 7]] | 1 fail [:poll {0 [[1 7]]}] [:poll] | 2 ok [:poll {0 [[0 7]]}]");
+    for text in assignments().into_iter().map(|(text, _)| text).chain([unfinished]) {
+        let mut edn = formats::Edn::new(Vec::new());
+        read(&text).0.entries().iter().for_each(|entry| edn.add(entry).unwrap());
+        let mut again = History::new();
+        formats::scan(Format::Edn, &edn.finish().unwrap()[..], &Options::default(), |line, entry| {
+            again.push(entry.time, entry.event).map_err(|source| ReadError::Malformed { line, source })
+        })
+        .unwrap();
+        assert_eq!(Log.report(&again).verdict, verdict(&text, "").0, "{text}");
+    }
+}
+
+#[test]
+fn polls_show_the_order_of_sends_without_offsets() {
+    let cases = [
+        ("0 ok [:send 0 7] | 0 ok [:send 0 8]", "valid"),
+        ("0 ok [:send 0 8] | 0 ok [:send 0 7]", "sends out of order"),
+        ("0 ok [:send 0 [1 8]] | 0 info [:send 0 7]", "sends out of order"),
+        ("0 info [:send 0 [nil 8]] [:send 0 7]", "sends out of order"),
+        // A send of unknown outcome may take effect after later ones.
+        ("0 info [:send 0 8] | 0 ok [:send 0 [0 7]]", "valid"),
+    ];
+    expect_all(
+        "",
+        &cases.map(|(calls, it)| (log_calls(&format!("{calls} | 1 ok [:poll {{0 [[0 7] [1 8]]}}]")), it)),
+    );
+}
+
+#[test]
+fn transactions_that_poll_each_other_are_found_also_with_a_rebalance_or_a_crash() {
+    let start = "0 invoke txn [[:send 0 7] [:poll]]\n1 invoke txn [[:send 1 8] [:poll]]\n\
+                 0 ok txn [[:send 0 [0 7]] [:poll {1 [[0 8]]}]]; :rebalance-log [{:keys [1]}]\n";
+    let history = |kind, polled| {
+        format!(
+            "{start}1 {kind} txn [[:send 1 [0 8]] [:poll {polled}]]\n{}",
+            log_calls("2 ok [:poll {0 [[0 7]]}]")
+        )
+    };
+    let cycle = "{0 [[0 7]]}";
+    expect_all(
+        "",
+        &[(history("ok", "{}"), "valid"), (history("ok", cycle), "G1c"), (history("info", cycle), "G1c")],
+    );
+}
+
+#[test]
+fn an_account_may_exist_only_while_it_has_money() {
+    let transfer = "transfer {:from :a, :to :b, :amount 9}";
+    let history = |read| {
+        format!(
+            "0 invoke read\n0 ok read {{:a 9}}\n1 invoke {transfer}\n1 info {transfer}\n0 invoke read\n0 ok read {read}"
+        )
+    };
+    let cases = [
+        ("{:b 9}", "valid"),
+        ("{:a 9, :b 0}", "valid"),
+        ("{}", "wrong total"),
+        ("{:a 9, :b 9}", "wrong total"),
+        ("{:a nil, :b 9}", "missing account"),
+        ("{:c 9}", "unexpected account"),
+    ];
+    expect_all("", &cases.map(|(read, expected)| (history(read), expected)));
+}
+
+#[test]
+fn increments_may_return_the_new_sum() {
+    let history = |calls: &str| {
+        let records = |(process, call): (usize, &str)| {
+            let (call, result) = call.split_once(" > ").unwrap();
+            format!("{process} invoke {call}\n{process} ok {} {result}\n", call.split(' ').next().unwrap())
+        };
+        calls.split(", ").enumerate().map(records).collect::<String>()
+    };
+    let concurrent = "0 invoke inc\n0 ok inc 1\n0 invoke inc\n1 invoke inc\n0 ok inc 2\n1 ok inc";
+    let cases = [
+        (history("inc > 1, inc > 2, dec > 1, read > 1"), "valid"),
+        (history("inc [:a nil] > [:a 1], inc [:b nil] > [:b 1], inc [:a nil] > [:a 2]"), "valid"),
+        (history("add 5 > 5, add -2 > 3, add 3 > 6, read > 6"), "valid"),
+        (history("dec > -1, dec 4 > -5"), "valid"),
+        // These repeat the amount.
+        (history("inc > 1, inc 5 > 5, dec 2 > 2, read > 4"), "valid"),
+        (history("inc > 1, inc > 2, inc > 2"), "out of bounds"),
+        (history("inc > 1, inc > 2, inc > 1"), "out of bounds"),
+        (history("inc 5 > 5, inc 5 > 15"), "out of bounds"),
+        (format!("{concurrent} 3"), "valid"),
+        (format!("{concurrent} 2"), "lost update"),
+    ];
+    expect_all("", &cases);
 }
 
 #[test]
