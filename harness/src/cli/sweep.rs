@@ -44,6 +44,7 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs) -> Options {
     };
     let job = JobOptions {
         image: more.kubernetes.clone(),
+        context: more.kube_context.clone(),
         parts: more.parts,
         threads: args.jobs,
         patch: more.pod.clone(),
@@ -73,6 +74,7 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
     };
 
     if let Some(submission) = &submission {
+        submission.remarks().for_each(terminal::warn);
         if *dry_run {
             return terminal::print_result(&submission.describe());
         }

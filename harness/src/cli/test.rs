@@ -7,7 +7,7 @@ use super::terminal::{self, github, signals};
 use crate::check::rules;
 use crate::report::text;
 use crate::run::{PreparedTest, RunResult, Test};
-use crate::spec::{TestSpec, command};
+use crate::spec::{TestSpec, command, setup};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde_json::json;
@@ -15,6 +15,10 @@ use serde_json::json;
 /// Runs `tribunal test`. Returns the exit code for the verdict, or for the error that prevented one.
 pub fn test(args: TestArgs) -> Exit {
     terminal::start_logging();
+    if args.dry_run {
+        return preview(TestArgs { dry_run: false, ..args });
+    }
+
     let (quiet, system) = (args.quiet, args.system.clone());
     let prepared = spec_of(args).and_then(|(spec, why)| {
         // Without a run there is no banner that gives the reason.
@@ -29,6 +33,17 @@ pub fn test(args: TestArgs) -> Exit {
             |error| github::fail(&system, &error, signals::exit_after_error()),
             |run| publish(run, quiet),
         ),
+    }
+}
+
+/// Prints what a test would do to its cluster. Returns the exit code of the test if that would be refused.
+fn preview(args: TestArgs) -> Exit {
+    match spec_of(args).and_then(|(spec, _)| spec.on.backend().preview(&setup::system(&spec)?)) {
+        Ok((text, refusal)) => {
+            let printed = terminal::print_result(&text);
+            refusal.map_or(printed, |error| terminal::fail(&error, Exit::Harness))
+        }
+        Err(error) => terminal::fail(&error, Exit::Usage),
     }
 }
 

@@ -61,6 +61,7 @@ macro_rules! test_args {
                     output: Default::default(),
                     command: Vec::new(),
                     late_answers: None,
+                    dry_run: false,
                     disk_model: None,
                     chosen_defaults: Default::default(),
                 }

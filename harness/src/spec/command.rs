@@ -170,7 +170,7 @@ mod tests {
     const LINES: [&str; 10] = [
         "raft",
         "raft --on docker --compose compose.yaml",
-        "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged",
+        "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
         "etcd --on kubernetes --namespace a --selector app=etcd",
         "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix",
         "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \

@@ -33,7 +33,11 @@ pub fn is_project(system: &str) -> bool {
 /// If there is no such system, or its file is invalid.
 pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
     if !is_yaml(system) {
-        return systems::internal::find(system);
+        // A directory with the name of a known system does not hide that.
+        let found = systems::internal::find(system);
+        if found.is_ok() || !manifests::are_at(Path::new(system)) {
+            return found;
+        }
     }
     let needs_manifests = on.backend().forms() == [Form::Manifests] && !Path::new(system).exists();
     if needs_manifests || !is_file(system) {
@@ -61,6 +65,12 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 /// If the system has a Compose file that would change what is not its own.
 pub fn announce(system: &SystemSpec) -> Result<(), HarnessError> {
     let application = system.application();
+    if application.manifests.as_ref().is_some_and(|files| !files.is_empty()) {
+        tracing::warn!(
+            "the runs may change or leave out parts of the manifests; `tribunal test --dry-run` lists these"
+        );
+    }
+
     let Some(first) = application.compose.clone() else { return Ok(()) };
     let (files, command) =
         ([vec![first], application.compose_overrides.clone()].concat(), EngineOptions::default().command);

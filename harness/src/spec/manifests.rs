@@ -12,6 +12,19 @@ pub fn is_file(file: &Path) -> bool {
         .is_ok_and(|text| text.lines().any(|line| line.starts_with("apiVersion:")))
 }
 
+/// Returns whether a path is a directory with manifests, or one in JSON. A chart counts too, so that its error says how to render it.
+pub fn are_at(path: &Path) -> bool {
+    let is_json = |file: &Path| {
+        file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
+            && history::formats::read_text(file).is_ok_and(|text| text.contains("\"apiVersion\""))
+    };
+    match path.is_dir() {
+        true => Manifests::files(path)
+            .map_or(true, |files| files.iter().any(|file| is_file(file) || is_json(file))),
+        false => is_json(path),
+    }
+}
+
 /// What a definition needs to know about manifests, or about the pods of a namespace.
 pub struct Outline {
     name: String,
@@ -66,7 +79,12 @@ impl Outline {
         let files = Vec::from_iter(self.files.iter().map(relative)).join(", ");
 
         let mut text = format!("name = {}\nmanifests = [{files}]\n", quoted(&name));
-        text += "cluster.start_seconds = 120\n\n# The workloads that get faults, with their numbers of pods. Others run, too.\n[roles]\n";
+        text += "cluster.start_seconds = 120\n";
+        // Faults of links would meet no traffic there, and so make each verdict unknown.
+        if let [Workload { has_peers: false, replicas: 2.., .. }] = self.workloads[..] {
+            text += "# Add \"partition\" and \"packets\" if the pods connect to each other.\nguarantees.faults = [\"kill\", \"pause\"]\n";
+        }
+        text += "\n# The workloads that get faults, with their numbers of pods. Others run, too.\n[roles]\n";
         for Workload { name, replicas, .. } in &self.workloads {
             let _ = writeln!(
                 text,

@@ -1,7 +1,9 @@
 //! `sweep --kubernetes`: its manifest, and sweeps on a real API server, scheduler and kubelet (`scripts/kubernetes-node`).
 
 mod cluster;
+mod copies;
 mod pods;
+mod tenants;
 
 use self::cluster::Cluster;
 use crate::test_program::{ProgramResult, json_file, run, terminate, tribunal, wait_at_most};
@@ -208,6 +210,24 @@ fn a_dry_run_prints_the_manifest_without_passwords_and_creates_nothing() {
     assert_eq!(items[1]["stringData"], json!({"TRIBUNAL_CLIENT_PASSWORD": "…"}));
     assert_eq!(container(&items)["securityContext"]["capabilities"]["add"][0], "NET_ADMIN");
     assert_eq!(fs::read_dir(store.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn a_sweep_names_the_files_that_its_pods_would_lack() {
+    let project = TempDir::new().unwrap();
+    let place = |name: &str| project.path().join(name).display().to_string();
+    assert_eq!(run(&["init", &place("kv")], project.path()).code, Some(0));
+    let sweep = || {
+        run(
+            &["sweep", &place("kv/kv.toml"), "--kubernetes", "image", "--dry-run"],
+            &project.path().join("kv/store"),
+        )
+    };
+    assert_eq!(sweep().err, "");
+
+    fs::create_dir(place("kv/build")).and_then(|()| fs::write(place("kv/build/CACHEDIR.TAG"), "")).unwrap();
+    let ended = sweep();
+    assert!(ended.code == Some(0) && ended.err.contains("do not get build/"), "{}", ended.transcript());
 }
 
 #[test]

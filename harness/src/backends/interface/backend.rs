@@ -76,6 +76,15 @@ pub trait Backend {
         None
     }
 
+    /// Describes what a run of this system would create and change, without doing it. The error beside the text is why it would not start.
+    ///
+    /// # Errors
+    /// If the target cannot find that out.
+    fn preview(&self, _system: &SystemSpec) -> Result<(String, Option<HarnessError>), HarnessError> {
+        let why = format!("it requires --on kubernetes, but this run uses --on {}", self.name());
+        Err(HarnessError::new("use --dry-run", why))
+    }
+
     // Its options in recorded runs.
 
     /// Adds the options that differ from their defaults to a command line, except secrets.

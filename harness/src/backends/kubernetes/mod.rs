@@ -12,7 +12,8 @@ use super::{Backend, Deployed, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 use history::internal::Kind;
 use live::LiveCluster;
-use live::kubernetes::{PodOptions, PodPlatform, Pods, clean_context};
+use live::kubernetes::{PodOptions, PodPlatform, Pods, Preview, clean_context};
+use std::path::PathBuf;
 use systems::internal::SystemSpec;
 
 impl Backend for KubernetesOptions {
@@ -31,8 +32,12 @@ impl Backend for KubernetesOptions {
     }
 
     fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
-        let (pods, nodes) = nodes::of(self, &self.kubectl()?, &request.system)?;
-        cluster(PodPlatform::examine(PodOptions { nodes, ..self.for_platform(pods, request)? })?, request)
+        cluster(self.platform(request)?, request)
+    }
+
+    fn preview(&self, system: &SystemSpec) -> Result<(String, Option<HarnessError>), HarnessError> {
+        let request = Request::new(system.clone(), 1, 0, PathBuf::new());
+        self.platform(&request)?.preview().map(|Preview { text, refusal }| (text, refusal))
     }
 
     fn forms(&self) -> &'static [Form] {
@@ -73,13 +78,14 @@ impl Backend for KubernetesOptions {
     }
 
     fn add_words(&self, words: &mut Words) {
-        let KubernetesOptions { context, namespace, selector, manifests, image, unprivileged } = self;
+        let KubernetesOptions { context, namespace, selector, manifests, image, unprivileged, allow } = self;
         words.if_some("--kube-context", context.as_deref());
         words.if_some("--namespace", namespace.as_deref());
         words.if_some("--selector", selector.as_deref());
         manifests.iter().for_each(|file| words.path("--manifests", Some(file)));
         words.if_some("--tribunal-image", image.as_deref());
         words.flag("--unprivileged", *unprivileged);
+        allow.iter().for_each(|name| words.if_some("--allow", Some(name)));
     }
 
     fn needs_trust(&self) -> Option<&'static str> {
@@ -120,6 +126,12 @@ impl Backend for KubernetesOptions {
 }
 
 impl KubernetesOptions {
+    /// Finds the nodes of a request, and what its run may do in the cluster.
+    fn platform(&self, request: &Request<'_>) -> Result<PodPlatform, HarnessError> {
+        let (pods, nodes) = nodes::of(self, &self.kubectl()?, &request.system)?;
+        PodPlatform::examine(PodOptions { nodes, ..self.for_platform(pods, request)? })
+    }
+
     /// Converts the options for the crate that runs pods, without the nodes.
     fn for_platform(&self, pods: Pods, request: &Request<'_>) -> Result<PodOptions, HarnessError> {
         Ok(PodOptions {
@@ -133,6 +145,7 @@ impl KubernetesOptions {
                 .filter(|image| !image.is_empty())
                 .unwrap_or_else(|| options::IMAGE.to_owned()),
             is_unprivileged: self.unprivileged,
+            allowed: self.allow.clone(),
             program: program::find()?,
             logs: request.home.join("nodes"),
         })

@@ -30,16 +30,28 @@ pub fn of(
                 of_definition
             } else {
                 &options.manifests
-            })?;
+            })?
+            .allowing(&options.allow);
             let workloads = manifests.workloads();
             (Pods::Manifests(manifests), workloads)
         }
     };
 
     let names = workload_names(definition, &pods, &workloads);
-    let names =
-        names.map_err(|why| HarnessError::new(format!("find the nodes of {}", definition.name), why))?;
+    let names = names.map_err(|why| HarnessError {
+        advice: advice_on_operators(&pods),
+        ..HarnessError::new(format!("find the nodes of {}", definition.name), why)
+    })?;
     Ok((pods, names.into_iter().zip(1..).map(|(name, id)| node(definition, NodeId(id), name)).collect()))
+}
+
+/// Returns how to keep the custom resources that a copy leaves out, if there are any.
+fn advice_on_operators(pods: &Pods) -> Option<String> {
+    let Pods::Manifests(manifests) = pods else { return None };
+    let kinds = Vec::from_iter(manifests.custom_kinds_left_out()).join(", ");
+    (!kinds.is_empty()).then(|| {
+        format!("If an operator creates the pods, name its kind with --allow. The run leaves out {kinds}.")
+    })
 }
 
 /// Refuses options that contradict each other or the system. It contacts no cluster.

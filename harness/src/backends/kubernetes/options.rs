@@ -28,10 +28,13 @@ pub struct KubernetesOptions {
     pub image: Option<String>,
     /// Whether the run must create no privileged pod.
     pub unprivileged: bool,
+    /// The kinds, fields and names that the run keeps although they may affect what others own.
+    #[serde(default)]
+    pub allow: Vec<String>,
 }
 
 impl KubernetesOptions {
-    /// Returns `kubectl` with the context.
+    /// Returns `kubectl` with the context, after the user has logged in to it.
     ///
     /// # Errors
     /// If there is none, so that it would try a server on this machine.
@@ -43,6 +46,7 @@ impl KubernetesOptions {
                 error.advise("Name one with --kube-context; `kubectl config get-contexts` lists them.")
             );
         }
+        kubectl.log_in();
         Ok(kubectl)
     }
 

@@ -182,10 +182,13 @@ pub struct MoreSweepArgs {
     /// prefer rare ones (see docs/guides/crash-points.md)
     #[arg(long, conflicts_with_all = ["suite", "resume", "bug"])]
     pub crash_points: bool,
-    /// Run the tests in pods of this image, as one Job in the current context and namespace of kubectl. --jobs is then the number
+    /// Run the tests in pods of this image, as one Job. --jobs is then the number
     /// of tests in each pod, by default 1 (see docs/guides/kubernetes.md)
     #[arg(long, value_name = "IMAGE", conflicts_with = "shard", help_heading = KUBERNETES, value_parser = image)]
     pub kubernetes: Option<String>,
+    /// Context of kubectl for the Job, which gets the namespace of that context [default: the current one]
+    #[arg(long, value_name = "NAME", requires = "kubernetes", help_heading = KUBERNETES)]
+    pub kube_context: Option<String>,
     /// Number of pods [default: 4]
     #[arg(long, value_name = "N", requires = "kubernetes", help_heading = KUBERNETES, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub parts: Option<u16>,

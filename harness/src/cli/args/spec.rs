@@ -10,7 +10,18 @@ impl TestArgs {
     /// Returns the test that the words of a stored or typed command line describe, without reading its files.
     pub(crate) fn outline_of(words: &[String]) -> Result<TestSpec, String> {
         let args = without_ignored_options(TestArgs::parse(words)?).0;
-        refuse_without_effect(&args).map(|()| args.outline()).map_err(|error| error.to_string())
+        args.refuse_ignored().map(|()| args.outline()).map_err(|error| error.to_string())
+    }
+
+    /// Refuses the options that a run would ignore. `tribunal test` takes `--dry-run` out before, and every other command would run.
+    fn refuse_ignored(&self) -> Result<(), HarnessError> {
+        if self.dry_run {
+            return Err(HarnessError::new(
+                "use --dry-run here",
+                "it shows a single run: give it to `tribunal test`",
+            ));
+        }
+        refuse_without_effect(self)
     }
 
     /// Returns the arguments with their target chosen and usable, and why that is local processes. The process must have a single
@@ -22,7 +33,7 @@ impl TestArgs {
 
     /// Returns the test, with the contents of the files that the options name.
     pub(crate) fn spec(&self) -> Result<TestSpec, HarnessError> {
-        refuse_without_effect(self)?;
+        self.refuse_ignored()?;
         self.outline().with_files_read()
     }
 
@@ -69,6 +80,7 @@ impl TestArgs {
             command,
             late_answers,
             disk_model,
+            dry_run: _,
             quiet: _,
             output: _,
         } = self.clone();

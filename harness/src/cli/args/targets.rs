@@ -193,6 +193,10 @@ pub struct PodArgs {
     /// Create no privileged helper pods; only the fault `pod` is possible then
     #[arg(long, help_heading = "Kubernetes")]
     pub unprivileged: bool,
+    /// Keep these kinds, fields or names of the manifests although they may affect what others own, such as CronJob,hostPath. The
+    /// warnings and errors of a run name them
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new(), help_heading = "Kubernetes")]
+    pub allow: Vec<String>,
 }
 
 /// Refuses what is no name of a namespace. An empty one, as from an unset variable, would stand for the default of kubectl.
@@ -213,8 +217,9 @@ impl PodArgs {
             selector,
             tribunal_image: image,
             unprivileged,
+            allow,
         } = self.clone();
-        KubernetesOptions { context, namespace, selector, manifests, image, unprivileged }
+        KubernetesOptions { context, namespace, selector, manifests, image, unprivileged, allow }
     }
 }
 
@@ -356,7 +361,7 @@ impl TargetOptions {
         // A needless program does no harm: see `warn_without_effect`.
         let EngineArgs { docker_command, static_binary: _, containers, compose, image } =
             &self.infrastructure.engine;
-        let PodArgs { kube_context, manifests, namespace, selector, tribunal_image, unprivileged } =
+        let PodArgs { kube_context, manifests, namespace, selector, tribunal_image, unprivileged, allow } =
             &self.infrastructure.pods;
         let types_image =
             tribunal_image.is_some() && *tribunal_image != env::var(kubernetes::IMAGE_VARIABLE).ok();
@@ -385,6 +390,7 @@ impl TargetOptions {
             (selector.is_some(), "--selector", Kubernetes, false),
             (types_image, "--tribunal-image", Kubernetes, false),
             (*unprivileged, "--unprivileged", Kubernetes, false),
+            (!allow.is_empty(), "--allow", Kubernetes, false),
         ];
 
         let misplaced =

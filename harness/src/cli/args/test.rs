@@ -169,6 +169,9 @@ pub struct TestArgs {
     pub quiet: bool,
     #[command(flatten)]
     pub infrastructure: InfrastructureArgs,
+    /// Print what the run would create, change and leave out in the cluster, and exit
+    #[arg(long, help_heading = "Kubernetes")]
+    pub dry_run: bool,
     #[command(flatten)]
     pub output: Output,
     /// Test suite or job that must succeed under faults, in place of a workload
@@ -242,6 +245,7 @@ pub fn for_up(up: clap::Command) -> clap::Command {
         .mut_arg("workload", |option| option.help("Workload to run meanwhile [default: none]"))
         .mut_arg("command", |option| option.help(command))
         .mut_arg("late_answers", |option| option)
+        .mut_arg("dry_run", |option| option.hide(true))
         .mut_arg("json", |option| option)
 }
 

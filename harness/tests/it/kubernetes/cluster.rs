@@ -1,10 +1,12 @@
 //! A real API server, scheduler and kubelet (`scripts/kubernetes-node`).
 
-use crate::test_program::ProgramResult;
+use crate::test_program::{ProgramResult, wait_at_most};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// A cluster, which ends with this value.
@@ -77,6 +79,25 @@ impl Cluster {
         command.env("XDG_STATE_HOME", self.path("state-of-user"));
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command
+    }
+
+    /// Runs a command that must have this exit code and print these texts.
+    pub fn expect(&self, words: &str, code: i32, texts: &[&str]) -> ProgramResult {
+        let ended = self.run(words, "store");
+        let all = ended.transcript();
+        println!("$ tribunal {words}\n{all}");
+        assert!(
+            ended.code == Some(code) && texts.iter().all(|text| all.contains(text)),
+            "{words}: {texts:?}\n{all}"
+        );
+        ended
+    }
+
+    pub fn await_no_namespace_of_a_run(&self) {
+        wait_at_most(60, "the namespaces are removed", || {
+            sleep(Duration::from_millis(500));
+            self.kubectl("get namespaces --selector=tribunal --output=name").is_empty()
+        });
     }
 
     pub fn run(&self, words: &str, store: &str) -> ProgramResult {

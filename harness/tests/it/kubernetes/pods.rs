@@ -59,18 +59,6 @@ impl Cluster {
         self.kubectl(&format!("rollout status --namespace={namespace} deployment/web"));
     }
 
-    /// Runs a command that must have this exit code and print these texts.
-    fn expect(&self, words: &str, code: i32, texts: &[&str]) -> ProgramResult {
-        let ended = self.run(words, "store");
-        let all = ended.transcript();
-        println!("$ tribunal {words}\n{all}");
-        assert!(
-            ended.code == Some(code) && texts.iter().all(|text| all.contains(text)),
-            "{words}: {texts:?}\n{all}"
-        );
-        ended
-    }
-
     /// Returns whether the web server in a namespace is as it was deployed, and without any fault.
     fn is_sound(&self, namespace: &str) -> bool {
         let get = |what: &str| self.kubectl(&format!("get --namespace={namespace} {what}"));
@@ -92,13 +80,6 @@ impl Cluster {
             && get("deployment/web --output=jsonpath={.spec.replicas}{.metadata.labels}") == "2"
             && get("pods --selector=tribunal --output=name").is_empty()
             && probe.args(addresses.split(' ')).output().is_ok_and(|output| output.status.success())
-    }
-
-    fn await_no_namespace_of_a_run(&self) {
-        wait_at_most(60, "the namespaces are removed", || {
-            sleep(Duration::from_millis(500));
-            self.kubectl("get namespaces --selector=tribunal --output=name").is_empty()
-        });
     }
 
     /// Starts `tribunal up` for the pods of a namespace, and injects a fault that lasts.
@@ -395,6 +376,8 @@ fn pods_of_the_user_are_never_tested_without_an_option_that_names_their_namespac
         ("test raft --on kubernetes --namespace db", "in a namespace of its own"),
         ("test shop.toml --on local -- true", "add --on kubernetes"),
         ("test etcd --on local --namespace db", "it requires --on kubernetes"),
+        ("test raft --on sim --dry-run", "it requires --on kubernetes"),
+        ("up raft --on kubernetes --dry-run", "give it to `tribunal test`"),
         ("test raft --on local --nemesis pod", "it needs --on kubernetes"),
         ("test raft --on kubernetes", "kubectl: it is not in PATH"),
     ] {

@@ -1,6 +1,6 @@
 //! What the tests of a sweep need in a pod: files, passwords, rights and memory.
 
-use super::pod;
+use super::{pod, unsent};
 use crate::backends::Properties;
 use crate::explore::sweep::plan::Specs;
 use crate::spec::{Target, TestSpec, compose, passwords, programs, setup};
@@ -44,6 +44,10 @@ pub struct Inputs {
     /// The directories for them, of which none contains another.
     pub directories: Vec<PathBuf>,
     pub working_directory: PathBuf,
+    /// Sentences that name the files beside a definition that are not sent.
+    pub remarks: BTreeSet<String>,
+    /// The directories of the definitions.
+    homes: BTreeSet<PathBuf>,
     /// The passwords, by the environment variables from which a test takes them.
     pub passwords: BTreeMap<String, String>,
     pub rights: Rights,
@@ -61,6 +65,9 @@ impl Inputs {
         for spec in specs.values() {
             inputs.add(spec.clone()?, store)?;
         }
+        inputs.remarks =
+            inputs.homes.iter().flat_map(|home| unsent::remarks(home, &inputs.files, store)).collect();
+
         let mut directories = std::mem::take(&mut inputs.directories);
         directories.sort();
         directories.dedup_by(|inner, outer| inner.starts_with(outer));
@@ -116,6 +123,7 @@ impl Inputs {
             let files = vm::files_of_definition(&(*definition).clone().into(), store).map_err(failed)?;
             self.directories.extend(files.iter().filter_map(|file| Some(file.parent()?.to_owned())));
             self.files.extend(files);
+            self.homes.extend(definition.home.clone());
         }
 
         // A link to a file leads to where its directory is sent.

@@ -12,6 +12,7 @@ mod messages;
 pub mod pod;
 mod received_run;
 mod status;
+mod unsent;
 
 use super::plan::SweepPlan;
 use super::{Findings, Limits, Sweep};
@@ -41,6 +42,8 @@ const DEFAULT_PARTS: u16 = 4;
 pub struct JobOptions {
     /// The image of the pods; `None` for the Job of the resumed sweep, or for no Job.
     pub image: Option<String>,
+    /// The context of kubectl, instead of its current one.
+    pub context: Option<String>,
     /// The number of pods.
     pub parts: Option<u16>,
     /// The number of tests that a pod runs at the same time.
@@ -126,6 +129,11 @@ impl Submission {
         Ok(Some(Submission { job, replaced, inputs, manifest }))
     }
 
+    /// Returns a sentence for each group of files that the tests have here and would lack in a pod.
+    pub fn remarks(&self) -> impl Iterator<Item = &str> {
+        self.inputs.remarks.iter().map(String::as_str)
+    }
+
     /// Returns what would be submitted as text, without passwords.
     pub fn describe(&self) -> String {
         let hidden = self.inputs.passwords.keys().map(|name| (name.clone(), "…".to_owned())).collect();
@@ -153,6 +161,7 @@ impl Submission {
         rights.extend((!self.inputs.passwords.is_empty()).then_some("create secrets"));
 
         let kubectl = &self.job.kubectl;
+        kubectl.log_in();
         match &kubectl.missing_rights(&rights)?[..] {
             [] => Ok(()),
             missing => Err(HarnessError::new(format!("use {}", kubectl.place()), may_not(missing))
@@ -187,7 +196,11 @@ impl Job {
             parts: options.parts.unwrap_or(DEFAULT_PARTS),
             threads: options.threads.unwrap_or(1),
             patch: options.patch.as_deref().map(read).transpose()?,
-            kubectl: if options.dry_run { Kubectl::default() } else { Kubectl::select(None)? },
+            kubectl: if options.dry_run {
+                Kubectl::default()
+            } else {
+                Kubectl::select(options.context.as_deref())?
+            },
         })
     }
 

@@ -3,6 +3,7 @@
 use super::footprint::Footprint;
 use super::lock::locked;
 use super::logs;
+use super::volumes::Storage;
 use super::watch::Watch;
 use crate::controller_pipe::Warden;
 use cluster::HarnessError;
@@ -48,12 +49,27 @@ impl Claim {
             }
         }
 
+        if self.footprint.owns_namespace() {
+            self.name_retained_volumes();
+        }
+
         // After a failure, the warden tries again when this process has ended.
         self.footprint
             .remove()
             .map_err(|error| format!("{error}; `{}` tries again", self.footprint.clean_command()))?;
         warden.stop();
         Ok(())
+    }
+
+    /// Their policy is the decision of an administrator, so the run does not delete them.
+    fn name_retained_volumes(&self) {
+        let names =
+            Storage::of(&self.footprint.kubectl).map(|it| it.retained(&self.footprint.run).join(", "));
+        if let Some(names) = names.ok().filter(|names| !names.is_empty()) {
+            tracing::warn!(
+                "these PersistentVolumes of the run stay, because their policy is Retain: {names}"
+            );
+        }
     }
 }
 

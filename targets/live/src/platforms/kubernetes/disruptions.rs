@@ -1,12 +1,14 @@
 //! The faults that Kubernetes itself offers. One counts as installed when the watch shows that a pod is going.
 
-use super::footprint::{Footprint, REPLICAS};
+use super::footprint::{Footprint, REPLICAS, scaling};
+use super::kubectl::{RawPods, is_refusal, until_no_conflict};
 use super::lock::locked;
 use super::objects::{Owner, Pod};
 use super::roster::Roster;
 use super::watch::Watch;
 use crate::platform::Disruption;
 use crate::run_id::LABEL;
+use cluster::HarnessError;
 use history::internal::{Evidence, FaultResult};
 use history::{NodeId, fact};
 use serde_json::{Value, json};
@@ -15,9 +17,13 @@ use std::sync::{Arc, Mutex, Once};
 use std::thread;
 use std::time::Duration;
 
+/// How long the watch may take to show the effect of a request that has got no answer.
+const LATE_EFFECT: Duration = Duration::from_secs(10);
+
 /// The disruptions of a run.
 pub struct Disruptions {
     footprint: Footprint,
+    pods: RawPods,
     watch: Arc<Watch>,
     /// How long a pod may take to start.
     patience: Duration,
@@ -35,9 +41,18 @@ struct Unsettled {
     is_scaled: bool,
 }
 
+/// A request that the cluster has executed, or may have.
+struct Sent {
+    /// Its effect, in words.
+    what: String,
+    /// Why the cluster has not confirmed it.
+    doubt: Option<String>,
+}
+
 impl Disruptions {
     pub fn new(footprint: Footprint, watch: Arc<Watch>, patience: Duration) -> Disruptions {
-        Disruptions { footprint, watch, patience, state: Mutex::default(), warning: Once::new() }
+        let pods = footprint.kubectl.raw_pods();
+        Disruptions { footprint, pods, watch, patience, state: Mutex::default(), warning: Once::new() }
     }
 
     /// Disrupts the pods of these nodes or their workloads, and waits until that shows.
@@ -117,12 +132,12 @@ impl Disruptions {
         };
         let requested = match kind {
             Disruption::Rollout => self.restart(&pod.owner),
-            Disruption::Scale => self.scale_down(&pod.owner),
+            Disruption::Scale => until_no_conflict(|| self.scale_down(&pod.owner)),
             _ => self.delete(kind, pod),
         };
-        let what = match requested {
-            Ok(what) => what,
-            Err(why) => return FaultResult::Skipped(format!("{node} was skipped: {why}")),
+        let Sent { what, doubt } = match requested {
+            Ok(sent) => sent,
+            Err(error) => return FaultResult::Skipped(format!("{node} was skipped: {}", error.why)),
         };
 
         if pod.owner.kind == "StatefulSet" && !pod.keeps_data {
@@ -138,32 +153,42 @@ impl Disruptions {
         let is_of_workload = matches!(kind, Disruption::Rollout | Disruption::Scale);
         let affected =
             BTreeMap::from_iter(peers.into_iter().filter(|(other, _)| is_of_workload || *other == node));
-        let mut state = locked(&self.state);
-        state
-            .going
-            .extend(affected.values().filter(|_| kind != Disruption::Scale).map(|pod| pod.uid.clone()));
-        state.before.extend(affected.clone());
-        drop(state);
+        locked(&self.state).before.extend(affected.clone());
 
+        let limit = if doubt.is_some() { LATE_EFFECT.min(self.patience) } else { self.patience };
         let first = |roster: &Roster| affected.iter().find(|(_, pod)| !roster.stays(&pod.uid));
-        let Some((node, Pod { name: pod, uid, .. })) = self.watch.wait(self.patience, first) else {
+        let first = self.watch.wait(limit, first);
+        // The repair must not wait for the effect of a request that may never have arrived.
+        let all_go = kind != Disruption::Scale && (first.is_some() || doubt.is_none());
+        let going = affected.values().filter(|_| all_go).chain(first.map(|(_, pod)| pod));
+        locked(&self.state).going.extend(going.map(|pod| pod.uid.clone()));
+
+        let Some((node, Pod { name: pod, uid, .. })) = first else {
+            let what =
+                doubt.map_or(what, |why| format!("the request for {node} may have been executed ({why})"));
             return FaultResult::Doubtful(format!(
                 "{what}, but no pod was terminated within {} s",
-                self.patience.as_secs()
+                limit.as_secs()
             ));
         };
-        locked(&self.state).going.insert(uid.clone());
         let state = if kind == Disruption::Force { "is gone" } else { "is terminating" };
         FaultResult::Installed(fact!("terminating", "{what}: {node}, pod {pod}, {state}", node, pod, uid))
     }
 
     /// Deletes or evicts exactly this pod, and no later one with its name.
-    fn delete(&self, kind: Disruption, pod: &Pod) -> Result<String, String> {
+    fn delete(&self, kind: Disruption, pod: &Pod) -> Result<Sent, HarnessError> {
         if ["Pod", "Node"].contains(&&*pod.owner.kind) {
-            return Err(format!("nothing would create its pod {} again", pod.name));
+            return Err(skipped(format!("nothing would create its pod {} again", pod.name)));
         }
 
-        let path = format!("/api/v1/namespaces/{}/pods/{}", self.footprint.kubectl.namespace(), pod.name);
+        let send = |verb: &str, rest: &str, body: &Value, what: String| {
+            let arguments = self.pods.arguments(verb, &format!("/{}{rest}", pod.name));
+            self.send(
+                &Vec::from_iter(arguments.iter().map(String::as_str).chain(["--filename=-"])),
+                body,
+                what,
+            )
+        };
         let mut options =
             json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": pod.uid}});
         let grace = pod.grace.as_secs();
@@ -171,75 +196,140 @@ impl Disruptions {
             Disruption::Evict => {
                 let metadata = json!({"name": pod.name});
                 let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options});
-                self.call(&["create", &format!("--raw={path}/eviction"), "--filename=-"], &eviction)?;
-                Ok(format!("evicted with {grace} s of grace"))
+                send("create", "/eviction", &eviction, format!("evicted with {grace} s of grace"))
             }
             _ => {
                 let grace = if kind == Disruption::Force { 0 } else { grace };
                 options["gracePeriodSeconds"] = grace.into();
-                self.call(&["delete", &format!("--raw={path}"), "--filename=-"], &options)?;
-                Ok(format!("deleted with {grace} s of grace"))
+                send("delete", "", &options, format!("deleted with {grace} s of grace"))
             }
         }
     }
 
-    fn restart(&self, owner: &Owner) -> Result<String, String> {
+    fn restart(&self, owner: &Owner) -> Result<Sent, HarnessError> {
         let (resource, workload) = self.workload(owner)?;
         let strategy = &workload["spec"]["updateStrategy"];
         if strategy["type"] == "OnDelete" || strategy["rollingUpdate"]["partition"].as_u64() > Some(0) {
-            return Err(format!("the updateStrategy of {owner} does not replace all its pods"));
+            return Err(skipped(format!("the updateStrategy of {owner} does not replace all its pods")));
         }
 
-        self.call(&["rollout", "restart", &resource], &Value::Null)?;
-        Ok(format!("a rollout of {owner} has begun"))
+        self.send(&["rollout", "restart", &resource], &Value::Null, format!("a rollout of {owner} has begun"))
     }
 
-    fn scale_down(&self, owner: &Owner) -> Result<String, String> {
+    fn scale_down(&self, owner: &Owner) -> Result<Sent, HarnessError> {
         let (resource, workload) = self.workload(owner)?;
         let (metadata, spec) = (&workload["metadata"], &workload["spec"]);
         if spec["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
-            return Err(format!("{owner} deletes the volumes of the pods that it scales away"));
+            return Err(skipped(format!("{owner} deletes the volumes of the pods that it scales away")));
         }
         if !metadata["labels"][LABEL].is_null() {
-            return Err(format!("{owner} has the label `{LABEL}`, so a run has scaled it down already"));
+            return Err(skipped(format!(
+                "{owner} has the label `{LABEL}`, so a run has scaled it down already"
+            )));
         }
         // The repair finds the workload in such a list.
-        let listed = self.footprint.scaled(&format!("{}s.apps", owner.kind.to_lowercase()));
-        listed.map_err(|error| error.why)?;
+        self.footprint.scaled(&format!("{}s.apps", owner.kind.to_lowercase()))?;
 
         let before = spec["replicas"].as_u64().unwrap_or(1);
-        let after = before.checked_sub(1).ok_or_else(|| format!("{owner} has no replicas"))?;
+        let after = before.checked_sub(1).ok_or_else(|| skipped(format!("{owner} has no replicas")))?;
 
         // One request changes the number and notes the old one, so that it can be restored whenever the run is killed.
-        let labels = json!({LABEL: self.footprint.run, REPLICAS: before.to_string()});
         let patch =
-            json!({"metadata": {"uid": metadata["uid"], "labels": labels}, "spec": {"replicas": after}});
+            scaling(&workload, after, &json!({LABEL: self.footprint.run, REPLICAS: before.to_string()}));
         locked(&self.state).is_scaled = true;
-        self.call(&["patch", &resource, "--type=merge", &format!("--patch={patch}")], &Value::Null)?;
-        Ok(format!("{owner} was scaled from {before} to {after}"))
+        let what = format!("{owner} was scaled from {before} to {after}");
+        self.send(&["patch", &resource, "--type=merge", &patch], &Value::Null, what)
     }
 
     /// Returns a workload as an argument of `kubectl`, and as it is now.
-    fn workload(&self, owner: &Owner) -> Result<(String, Value), String> {
-        let resource =
-            owner.resource().ok_or_else(|| format!("{owner} is neither a StatefulSet nor a Deployment"))?;
-        let workload = self
-            .footprint
-            .kubectl
-            .json("read a workload", &["get", &resource], "")
-            .map_err(|error| error.why)?;
+    fn workload(&self, owner: &Owner) -> Result<(String, Value), HarnessError> {
+        let resource = owner
+            .resource()
+            .ok_or_else(|| skipped(format!("{owner} is neither a StatefulSet nor a Deployment")))?;
+        let workload = self.footprint.kubectl.json("read a workload", &["get", &resource], "")?;
         Ok((resource, workload))
     }
 
-    fn call(&self, arguments: &[&str], input: &Value) -> Result<(), String> {
+    /// Sends a request with the effect `what`. It fails only if the request has certainly changed nothing.
+    fn send(&self, arguments: &[&str], input: &Value, what: String) -> Result<Sent, HarnessError> {
         // The run may be removing its footprint already.
         if self.watch.is_over() {
-            return Err("the run is ending".to_owned());
+            return Err(skipped("the run is ending".to_owned()));
         }
-        self.footprint
-            .kubectl
-            .text("disrupt a pod", arguments, &input.to_string())
-            .map(drop)
-            .map_err(|error| error.why)
+        match self.footprint.kubectl.text("disrupt a pod", arguments, &input.to_string()) {
+            Err(error) if is_refusal(&error.why) => Err(error),
+            result => Ok(Sent { what, doubt: result.err().map(|error| error.why) }),
+        }
+    }
+}
+
+fn skipped(why: String) -> HarnessError {
+    HarnessError::new("disrupt a pod", why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::kubectl::Kubectl;
+    use super::*;
+
+    /// Injects a fault into the only pod of a Deployment. `server` are further branches of the script that stands for kubectl.
+    fn inject(directory: &tempfile::TempDir, kind: Disruption, server: &str) -> (FaultResult, Disruptions) {
+        let owner = json!({"kind": "Deployment", "name": "web", "controller": true});
+        let pod = json!({"metadata": {"name": "web-1", "uid": "1", "ownerReferences": [owner]},
+                         "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+        let script = format!(
+            "case $* in\n*watch=*) sleep 0.2;;\n*/pods) echo '{}';;\n{server}\nesac",
+            json!({"items": [pod]})
+        );
+        let kubectl = Kubectl::scripted(directory.path(), &script);
+        let watch = Watch::start(&kubectl).unwrap();
+        watch.roster().seat(NodeId(1), &Pod::of(&pod));
+
+        let disruptions =
+            Disruptions::new(Footprint::new(kubectl, "run".to_owned()), Arc::clone(&watch), Duration::ZERO);
+        let result = disruptions.inject(kind, &[NodeId(1)]);
+        watch.end();
+        (result, disruptions)
+    }
+
+    #[test]
+    fn a_fault_is_skipped_only_if_the_cluster_has_refused_it() {
+        let directory = tempfile::tempdir().unwrap();
+        for (error, is_skipped) in [
+            ("Error from server (TooManyRequests): Cannot evict pod", true),
+            ("The connection to the server a:1 was refused", true),
+            ("Error from server (Timeout): request did not complete", false),
+            ("Error from server: etcdserver: request timed out", false),
+            ("Unable to connect to the server: unexpected EOF", false),
+        ] {
+            let (result, disruptions) =
+                inject(&directory, Disruption::Evict, &format!("create*) echo '{error}' >&2; exit 1;;"));
+            match result {
+                FaultResult::Skipped(why) => assert!(is_skipped && why.contains(error), "{why}"),
+                FaultResult::Doubtful(why) => assert!(!is_skipped && why.contains(error), "{why}"),
+                FaultResult::Installed(_) => panic!("the pod stays"),
+            }
+            assert!(disruptions.settle().is_ok());
+        }
+    }
+
+    #[test]
+    fn scaling_starts_from_the_number_that_another_user_has_just_set() {
+        // The workload has 3 replicas at the first reading, and 7 from then on.
+        let server = r#"
+            *--selector*) echo '{}';;
+            get*) n=3; [ ! -e read ] || n=7; touch read
+                echo "{\"metadata\": {\"resourceVersion\": \"v$n\"}, \"spec\": {\"replicas\": $n}}";;
+            *v3*) echo 'Error from server (Conflict): the object has been modified' >&2; exit 1;;
+            patch*) echo "$4" >>patches;;"#;
+        let directory = tempfile::tempdir().unwrap();
+        inject(&directory, Disruption::Scale, server);
+
+        let patches = std::fs::read_to_string(directory.path().join("patches")).unwrap();
+        let patch: Value = serde_json::from_str(patches.trim_start_matches("--patch=")).unwrap();
+        assert_eq!(
+            (&patch["spec"]["replicas"], &patch["metadata"]["labels"][REPLICAS]),
+            (&json!(6), &json!("7"))
+        );
     }
 }

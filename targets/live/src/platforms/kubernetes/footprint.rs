@@ -2,7 +2,7 @@
 //!
 //! All of it has the label `tribunal` with the id of the run, and nothing else is ever removed.
 
-use super::kubectl::Kubectl;
+use super::kubectl::{Kubectl, until_no_conflict};
 use super::objects::{Pod, is_recent, list, name, text};
 use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
@@ -37,6 +37,15 @@ impl Footprint {
 
     pub fn owns_namespace(&self) -> bool {
         self.kubectl.namespace() == self.run
+    }
+
+    /// Returns kubectl for the privileged helpers. A run with its own namespace has a second one for them, so that the pods of the system
+    /// do not get their rights.
+    pub fn of_helpers(&self) -> Kubectl {
+        match self.owns_namespace() {
+            true => self.kubectl.in_namespace(&format!("{}-helpers", self.run)),
+            false => self.kubectl.clone(),
+        }
     }
 
     /// Returns the metadata of an object of the run.
@@ -75,7 +84,9 @@ impl Footprint {
 
         if self.owns_namespace() {
             // The name alone proves that it is this run's: it has the start time of the controller.
-            if !delete(&["--ignore-not-found", "namespace", &self.run])?.is_empty() {
+            if !delete(&["--ignore-not-found", "namespace", &self.run, self.of_helpers().namespace()])?
+                .is_empty()
+            {
                 // The next run should not compete with pods that take their time to exit.
                 let _gone_later = delete(&["pods", "--all", "--now"]);
             }
@@ -93,21 +104,20 @@ impl Footprint {
     /// # Errors
     /// If the cluster refuses.
     pub fn restore_replicas(&self) -> Result<(), HarnessError> {
+        until_no_conflict(|| self.try_to_restore())
+    }
+
+    fn try_to_restore(&self) -> Result<(), HarnessError> {
         for workload in permitted(|kind| self.scaled(kind))? {
             let (metadata, now) = (&workload["metadata"], workload["spec"]["replicas"].as_u64().unwrap_or(1));
             let before = text(&metadata["labels"][REPLICAS]).parse::<u64>().ok();
             // Another number is the later decision of a user.
             let replicas = before.filter(|before| *before == now + 1).unwrap_or(now);
 
-            let labels = json!({LABEL: null, REPLICAS: null});
-            let patch = json!({"metadata": {"uid": metadata["uid"], "labels": labels}, "spec": {"replicas": replicas}});
+            let patch = scaling(&workload, replicas, &json!({LABEL: null, REPLICAS: null}));
             let resource = format!("{}.apps/{}", text(&workload["kind"]).to_lowercase(), name(&workload));
             let doing = format!("restore the replicas of {resource} in {}", self.kubectl.place());
-            self.kubectl.text(
-                &doing,
-                &["patch", &resource, "--type=merge", &format!("--patch={patch}")],
-                "",
-            )?;
+            self.kubectl.text(&doing, &["patch", &resource, "--type=merge", &patch], "")?;
         }
         Ok(())
     }
@@ -142,6 +152,13 @@ impl Footprint {
         };
         self.remove().map(|()| format!("{what} {}", self.kubectl.place()))
     }
+}
+
+/// Returns the option of `kubectl patch` that sets the replicas and some labels of a workload, unless that has changed since it was read.
+pub fn scaling(workload: &Value, replicas: u64, labels: &Value) -> String {
+    let read = &workload["metadata"];
+    let metadata = json!({"uid": read["uid"], "resourceVersion": read["resourceVersion"], "labels": labels});
+    format!("--patch={}", json!({"metadata": metadata, "spec": {"replicas": replicas}}))
 }
 
 /// Returns the objects of a kind that have these labels, and are not being deleted.

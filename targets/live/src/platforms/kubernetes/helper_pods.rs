@@ -1,7 +1,9 @@
 //! The pods that a run adds: the relay, from which clients connect, and a privileged helper on each machine that has nodes.
 
 use super::footprint::{Footprint, RELAY};
+use super::kubectl::Kubectl;
 use super::objects::{self, Pod};
+use super::priority::Priority;
 use super::programs::{COMMAND, LEASE};
 use super::roster::Roster;
 use super::startup;
@@ -28,6 +30,7 @@ pub struct HelperPods {
     /// An image with `tribunal` in its `PATH`.
     pub image: String,
     pub pull_secrets: Vec<String>,
+    pub priority: Priority,
     /// How long a pod may take to start.
     pub patience: Duration,
 }
@@ -70,6 +73,10 @@ impl HelperPods {
         let component = if machine.is_some() { "helper" } else { RELAY };
         pod["metadata"]["labels"]["app.kubernetes.io/name"] = format!("tribunal-{component}").into();
 
+        if let Some(class) = self.priority.class(&self.footprint.run) {
+            pod["spec"]["priorityClassName"] = class.into();
+        }
+
         if let Some(machine) = machine {
             let spec = &mut pod["spec"];
             (spec["nodeName"], spec["hostPID"]) = (machine.into(), true.into());
@@ -83,21 +90,47 @@ impl HelperPods {
         pod
     }
 
-    /// Creates the helper for a machine or the relay, and connects to it. Returns it with its address.
+    /// Creates the relay, and connects to it. Returns it with its address. With a `machine`, it bypasses the scheduler.
     ///
     /// # Errors
     /// If it does not start, or has another version.
-    pub fn start(&self, machine: Option<&str>, watch: &Watch) -> Result<(Arc<Helper>, IpAddr), HarnessError> {
-        let (kubectl, manifest) = (&self.footprint.kubectl, self.manifest(machine));
-        let name = objects::name(&manifest);
-        let doing = format!("start the pod {name}");
-        self.create(&doing, manifest.clone()).map_err(|error| match machine {
-            Some(_) => {
-                error.advise("With --unprivileged, a run needs no helper, and has only the fault `pod`.")
-            }
-            None => error,
+    pub fn start_relay(
+        &self,
+        machine: Option<&str>,
+        watch: &Watch,
+    ) -> Result<(Arc<Helper>, IpAddr), HarnessError> {
+        let mut manifest = self.manifest(None);
+        if let Some(machine) = machine {
+            manifest["spec"]["nodeName"] = machine.into();
+            manifest["spec"]["tolerations"] = json!([{"operator": "Exists"}]);
+        }
+        create(&self.footprint.kubectl, manifest.clone())?;
+        self.connect(&self.footprint.kubectl, objects::name(&manifest), watch)
+    }
+
+    /// Creates the helper for a machine, and connects to it.
+    ///
+    /// # Errors
+    /// If it does not start, or has another version.
+    pub fn start_helper(&self, machine: &str) -> Result<Arc<Helper>, HarnessError> {
+        let (kubectl, manifest) = (self.footprint.of_helpers(), self.manifest(Some(machine)));
+        create(&kubectl, manifest.clone()).map_err(|error| {
+            error.advise("With --unprivileged, a run needs no helper, and has only the fault `pod`.")
         })?;
 
+        let watch = Watch::start(&kubectl)?;
+        let connected = self.connect(&kubectl, objects::name(&manifest), &watch);
+        watch.end();
+        Ok(connected?.0)
+    }
+
+    fn connect(
+        &self,
+        kubectl: &Kubectl,
+        name: &str,
+        watch: &Watch,
+    ) -> Result<(Arc<Helper>, IpAddr), HarnessError> {
+        let doing = format!("start the pod {name}");
         let address = |pod: &Pod| pod.running().and(pod.addresses.first().copied());
         let started = |roster: &Roster| roster.pods().find(|pod| pod.name == name).and_then(address);
         let wanted =
@@ -126,25 +159,25 @@ impl HelperPods {
         keep_alive(&helper);
         Ok((helper, address))
     }
+}
 
-    fn create(&self, doing: &str, mut manifest: Value) -> Result<(), HarnessError> {
-        let (arguments, mut attempts) = (["create", "--validate=false", "--filename=-"], 0..20);
-        loop {
-            let Err(error) = self.footprint.kubectl.text(doing, &arguments, &manifest.to_string()) else {
-                return Ok(());
-            };
-            let limits = &mut manifest["spec"]["containers"][0]["resources"]["limits"];
+fn create(kubectl: &Kubectl, mut manifest: Value) -> Result<(), HarnessError> {
+    let doing = format!("start the pod {}", objects::name(&manifest));
+    let (arguments, mut attempts) = (["create", "--validate=false", "--filename=-"], 0..20);
+    loop {
+        let Err(error) = kubectl.text(&doing, &arguments, &manifest.to_string()) else {
+            return Ok(());
+        };
+        let limits = &mut manifest["spec"]["containers"][0]["resources"]["limits"];
 
-            if error.why.contains(LIMITS_REQUIRED) && limits.is_null() {
-                // Only then, because a throttled pod would delay clients and faults.
-                *limits = json!({"cpu": "1", "memory": "512Mi"});
-            } else if error.why.contains("serviceaccount \"default\" not found") && attempts.next().is_some()
-            {
-                // A new namespace gets it after a moment.
-                sleep(Duration::from_millis(500));
-            } else {
-                return Err(error);
-            }
+        if error.why.contains(LIMITS_REQUIRED) && limits.is_null() {
+            // Only then, because a throttled pod would delay clients and faults.
+            *limits = json!({"cpu": "1", "memory": "512Mi"});
+        } else if error.why.contains("serviceaccount \"default\" not found") && attempts.next().is_some() {
+            // A new namespace gets it after a moment.
+            sleep(Duration::from_millis(500));
+        } else {
+            return Err(error);
         }
     }
 }

@@ -99,7 +99,7 @@ impl PodHosts {
             .keys()
             .filter_map(|node| Some((*node, watch.roster().pod(*node)?.clone())))
             .collect();
-        pods.values().try_for_each(|pod| machines.helper(&pod.machine, &watch).map(drop))?;
+        pods.values().try_for_each(|pod| machines.helper(&pod.machine).map(drop))?;
 
         let mirror = Mirror::new(&relay);
         let shown = show(&mirror, &setting.nodes, &pods);

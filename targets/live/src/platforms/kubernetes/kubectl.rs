@@ -1,21 +1,48 @@
 //! Calls the user's `kubectl`, which knows the cluster and the credentials.
 
+use super::lock::locked;
+use super::objects::{list, text};
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::io::{self, ErrorKind, Read, Seek, Write};
-use std::process::{Command, Stdio};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, ErrorKind, IsTerminal, Read, Seek, Write};
+use std::os::unix::fs::FileExt;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// The time limit of one call. The option `--request-timeout` would make kubectl ignore the credentials of a pod in which it runs.
 const TIME_LIMIT: Duration = Duration::from_secs(45);
+/// The same for a login, in which the user takes part.
+const LOGIN_TIME: Duration = Duration::from_secs(600);
+/// What a call prints while it takes longer than this is shown at once. It may be the request to log in again.
+const SLOW: Duration = Duration::from_secs(3);
 
 /// The context and the namespace of a sweep or a run; `None` for the defaults of kubectl. They stay the same if the user selects others later.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Kubectl {
     context: Option<String>,
     namespace: Option<String>,
+    /// A shell script that stands for kubectl.
+    #[cfg(test)]
+    #[serde(skip)]
+    script: Option<std::path::PathBuf>,
+}
+
+/// The pods of a namespace in the API, for requests that kubectl has no command for.
+pub(super) struct RawPods {
+    options: Vec<String>,
+    path: String,
+}
+
+impl RawPods {
+    /// Returns the arguments of kubectl for a verb, and for a path or a query after that of the pods.
+    pub fn arguments(&self, verb: &str, rest: &str) -> Vec<String> {
+        [&[verb.to_owned(), format!("--raw={}{rest}", self.path)], &self.options[..]].concat()
+    }
 }
 
 /// The output of a call that has ended.
@@ -31,7 +58,7 @@ impl Kubectl {
     /// # Errors
     /// If kubectl cannot be started, or does not know the context.
     pub fn select(context: Option<&str>) -> Result<Kubectl, HarnessError> {
-        let named = Kubectl { context: context.map(str::to_owned), namespace: None };
+        let named = Kubectl::default().with(context.map(str::to_owned), None);
         let output = named.call(&["config", "view", "--minify", "--output=json"], "")?;
         if let Some(context) = context.filter(|_| !output.is_success) {
             let error = HarnessError::new(format!("use the context {context}"), cause(&output.errors));
@@ -43,13 +70,66 @@ impl Kubectl {
         let context = text("/contexts/0/name");
         let namespace =
             text("/contexts/0/context/namespace").or(context.as_ref().map(|_| "default".to_owned()));
-        Ok(Kubectl { context, namespace })
+        Ok(named.with(context, namespace))
+    }
+
+    fn with(mut self, context: Option<String>, namespace: Option<String>) -> Kubectl {
+        (self.context, self.namespace) = (context, namespace);
+        self
+    }
+
+    /// Returns one that runs this script in a directory, in the namespace `a`.
+    #[cfg(test)]
+    pub(super) fn scripted(directory: &std::path::Path, script: &str) -> Kubectl {
+        let file = directory.join("kubectl");
+        std::fs::write(&file, format!("cd {}\n{script}", directory.display())).unwrap();
+        Kubectl { context: None, namespace: Some("a".to_owned()), script: Some(file) }
+    }
+
+    /// Returns the settings of the context. In a pod, there are none.
+    fn configuration(&self) -> Value {
+        self.json("read the configuration", &["config", "view", "--minify"], "").unwrap_or_default()
+    }
+
+    /// Lets the credential plugin of the context, if it has one, use the terminal for a login. Only the first call does something.
+    pub fn log_in(&self) {
+        static DONE: Mutex<BTreeSet<Option<String>>> = Mutex::new(BTreeSet::new());
+        // Other threads wait for the login.
+        let mut done = locked(&DONE);
+        if !done.insert(self.context.clone()) || self.configuration()["users"][0]["user"]["exec"].is_null() {
+            return;
+        }
+
+        let mut command = self.command(&["version"]);
+        command
+            .stdin(if io::stdin().is_terminal() { Stdio::inherit() } else { Stdio::null() })
+            .stdout(Stdio::null());
+        linux::process::kill_on_parent_exit(&mut command);
+        let _reported_by_next_call =
+            command.spawn().and_then(|mut child| wait(&mut child, LOGIN_TIME, || ()));
+    }
+
+    /// Returns where the API has the pods of the namespace.
+    pub(super) fn raw_pods(&self) -> RawPods {
+        // The address of a server behind a proxy may have a path. Only newer versions of kubectl put it before that of `--raw`.
+        let cluster = &self.configuration()["clusters"][0]["cluster"];
+        let (scheme, address) =
+            text(&cluster["server"]).trim_end_matches('/').split_once("://").unwrap_or_default();
+        let (host, prefix) = address.split_at(address.find('/').unwrap_or(address.len()));
+
+        let mut options = Vec::new();
+        if !prefix.is_empty() {
+            options.push(format!("--server={scheme}://{host}"));
+            options
+                .extend(cluster["tls-server-name"].as_str().map(|name| format!("--tls-server-name={name}")));
+        }
+        RawPods { options, path: format!("{prefix}/api/v1/namespaces/{}/pods", self.namespace()) }
     }
 
     /// Returns the same context with this namespace.
     #[must_use]
     pub fn in_namespace(&self, namespace: &str) -> Kubectl {
-        Kubectl { context: self.context.clone(), namespace: Some(namespace.to_owned()) }
+        Kubectl { namespace: Some(namespace.to_owned()), ..self.clone() }
     }
 
     /// Returns the name of the context.
@@ -64,6 +144,13 @@ impl Kubectl {
 
     /// Returns the command for these arguments.
     pub fn command(&self, arguments: &[&str]) -> Command {
+        #[cfg(test)]
+        if let Some(script) = &self.script {
+            let mut command = Command::new("sh");
+            command.arg(script).args(arguments);
+            return command;
+        }
+
         let mut command = Command::new("kubectl");
         command.args(self.context.iter().map(|context| format!("--context={context}")));
         command.args(self.namespace.iter().map(|namespace| format!("--namespace={namespace}")));
@@ -105,6 +192,11 @@ impl Kubectl {
             .map_err(|why| HarnessError::new(doing, format!("kubectl printed no JSON: {why}")))
     }
 
+    /// Returns all objects of a kind.
+    pub(super) fn items(&self, kind: &str) -> Result<Vec<Value>, HarnessError> {
+        Ok(list(&self.json(&format!("list the {kind}"), &["get", kind], "")?["items"]).cloned().collect())
+    }
+
     /// Returns those of these rights that the user lacks. Each is written as the arguments of `kubectl auth can-i`.
     ///
     /// # Errors
@@ -120,7 +212,7 @@ impl Kubectl {
                     .advise("Select a context whose cluster `kubectl get pods` reaches.")),
             }
         };
-        // The first call may open a login. The others are parallel, since each takes a round trip.
+        // The first call shows whether the cluster can be reached. The others are parallel, since each takes a round trip.
         let mut missing = vec![check(rights[0])?];
         thread::scope(|scope| {
             let calls: Vec<_> = rights[1..].iter().map(|right| scope.spawn(move || check(right))).collect();
@@ -156,21 +248,89 @@ fn call(mut command: Command, input: &str) -> io::Result<Output> {
         command.stdin(Stdio::piped()).stdout(files[0].try_clone()?).stderr(files[1].try_clone()?).spawn()?;
     let (pipe, input, begun) = (child.stdin.take(), input.to_owned(), Instant::now());
     thread::spawn(move || pipe.map(|mut pipe| pipe.write_all(input.as_bytes())));
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
+
+    let mut shown = 0;
+    let status = wait(&mut child, TIME_LIMIT, || {
+        if begun.elapsed() > SLOW {
+            new_notices(&files[1], &mut shown).iter().for_each(|line| tracing::warn!("kubectl: {line}"));
         }
-        if begun.elapsed() > TIME_LIMIT {
-            child.kill().and_then(|()| child.wait())?;
-            return Err(io::Error::other(format!(
-                "the cluster did not answer in {} s",
-                TIME_LIMIT.as_secs()
-            )));
-        }
-        thread::sleep(Duration::from_millis(10));
-    };
+    })?;
     let [data, errors] = files.map(|mut file| written(&mut file));
     Ok(Output { is_success: status.success(), data: data?, errors: errors? })
+}
+
+/// Waits for the exit of kubectl, and kills it after a time. It calls `meanwhile` regularly.
+fn wait(child: &mut Child, limit: Duration, mut meanwhile: impl FnMut()) -> io::Result<ExitStatus> {
+    let begun = Instant::now();
+    loop {
+        if let Some(status) = child.try_wait()? {
+            return Ok(status);
+        }
+        if begun.elapsed() > limit {
+            child.kill().and_then(|()| child.wait())?;
+            return Err(io::Error::other(format!("the cluster did not answer in {} s", limit.as_secs())));
+        }
+        meanwhile();
+        thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Returns the lines after the first `shown` bytes of the error output, except the errors and warnings of kubectl itself.
+fn new_notices(errors: &File, shown: &mut u64) -> Vec<String> {
+    // The position of the file is that of kubectl.
+    let mut buffer = [0; 4096];
+    let length = errors.read_at(&mut buffer, *shown).unwrap_or(0);
+    *shown += length as u64;
+
+    let new = String::from_utf8_lossy(&buffer[..length]);
+    let is_of_kubectl =
+        |line: &str| ["Error", "error", "Warning", "Defaulted"].iter().any(|it| line.starts_with(it));
+    messages(&new).filter(|line| !is_of_kubectl(line)).map(str::to_owned).collect()
+}
+
+/// Returns the lines of the error output of kubectl that are not of its log.
+fn messages(errors: &str) -> impl Iterator<Item = &str> {
+    let is_log =
+        |line: &str| line.get(1..5).is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()));
+    errors.lines().map(str::trim).filter(move |line| !line.is_empty() && !is_log(line))
+}
+
+/// Returns whether a call that has failed for this reason has certainly changed nothing. After a timeout, a broken connection or an
+/// error of the server, its request may have been executed.
+pub(super) fn is_refusal(why: &str) -> bool {
+    const STATUSES: [&str; 8] = [
+        "Forbidden",
+        "Unauthorized",
+        "NotFound",
+        "Conflict",
+        "TooManyRequests",
+        "Invalid",
+        "BadRequest",
+        "MethodNotAllowed",
+    ];
+    const PHRASES: [&str; 6] = [
+        " is forbidden",
+        " is invalid",
+        "denied the request",
+        "can't restart",
+        "was refused",
+        "connection refused",
+    ];
+    STATUSES.iter().any(|status| why.contains(&format!("({status})")))
+        || PHRASES.iter().any(|it| why.contains(it))
+}
+
+/// Repeats a change that reads an object first, for as long as others change that in between.
+pub(super) fn until_no_conflict<T>(
+    mut change: impl FnMut() -> Result<T, HarnessError>,
+) -> Result<T, HarnessError> {
+    for _ in 0..10 {
+        match change() {
+            Err(error) if error.why.contains("(Conflict)") => thread::sleep(Duration::from_millis(100)),
+            result => return result,
+        }
+    }
+    change()
 }
 
 /// Returns the text that a process has written into a temporary file.
@@ -185,9 +345,33 @@ pub fn written(file: &mut (impl Read + Seek)) -> io::Result<String> {
 
 /// Returns the error output of kubectl as one line, without the lines of its log, which repeat the cause.
 pub fn cause(errors: &str) -> String {
-    let is_log =
-        |line: &str| line.get(1..5).is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()));
-    let lines: Vec<&str> =
-        errors.lines().map(str::trim).filter(|line| !line.is_empty() && !is_log(line)).collect();
+    let lines = Vec::from_iter(messages(errors));
     if lines.is_empty() { "kubectl failed without a message".to_owned() } else { lines.join(" ") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_to_log_in_is_shown_once_while_the_call_waits() {
+        let (mut errors, mut shown) = (tempfile::tempfile().unwrap(), 0);
+        errors.write_all(b"E0101 10:00:00 retrying\nEnter the code AB-12.\nError from server: no\n").unwrap();
+        assert_eq!(new_notices(&errors, &mut shown), ["Enter the code AB-12."]);
+        assert!(new_notices(&errors, &mut shown).is_empty());
+    }
+
+    #[test]
+    fn raw_requests_keep_the_path_of_a_server_behind_a_proxy() {
+        let directory = tempfile::tempdir().unwrap();
+        let arguments = |server: &str| {
+            let script = format!(r#"echo '{{"clusters": [{{"cluster": {{"server": "{server}"}}}}]}}'"#);
+            Kubectl::scripted(directory.path(), &script).raw_pods().arguments("get", "/b").join(" ")
+        };
+        assert_eq!(arguments("https://host:1/"), "get --raw=/api/v1/namespaces/a/pods/b");
+        assert_eq!(
+            arguments("https://host/k8s/c"),
+            "get --raw=/k8s/c/api/v1/namespaces/a/pods/b --server=https://host"
+        );
+    }
 }

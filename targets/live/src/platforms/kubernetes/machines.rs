@@ -3,7 +3,6 @@
 
 use super::helper_pods::HelperPods;
 use super::lock::locked;
-use super::watch::Watch;
 use crate::control::namespaces::NamespaceRequest;
 use crate::link::{LinkCondition, LinkCounts};
 use crate::network::{Network, TrafficUnit};
@@ -59,15 +58,14 @@ impl Machines {
     ///
     /// # Errors
     /// If it does not start.
-    pub fn helper(&self, machine: &str, watch: &Watch) -> Result<Option<Arc<Helper>>, HarnessError> {
+    pub fn helper(&self, machine: &str) -> Result<Option<Arc<Helper>>, HarnessError> {
         let (_alone, Some(pods)) = (locked(&self.starting), &self.pods) else { return Ok(None) };
         if let Some(helper) = locked(&self.state).helpers.get(machine) {
             return Ok(Some(Arc::clone(helper)));
         }
         // Otherwise a node would stay out of the run.
-        let started = pods.start(Some(machine), watch);
-        let (helper, _) =
-            started.inspect_err(|error| locked(&self.state).failure = Some(error.to_string()))?;
+        let started = pods.start_helper(machine);
+        let helper = started.inspect_err(|error| locked(&self.state).failure = Some(error.to_string()))?;
 
         let mut state = locked(&self.state);
         let addresses =

@@ -2,9 +2,12 @@
 //!
 //! Kubernetes starts and replaces the pods, and a run only follows that (`watch.rs`, `roster.rs`). Everything passes through the user's
 //! `kubectl`. A privileged helper pod on each machine injects faults into the containers there (`machines.rs`), and an ordinary one opens
-//! the connections of clients. `disruptions.rs` has the faults that Kubernetes itself offers.
+//! the connections of clients. `disruptions.rs` has the faults that Kubernetes itself offers. `deployment.rs` plans what a run
+//! creates, so that it touches nothing of others.
 
 mod claim;
+mod confinement;
+mod deployment;
 mod disruptions;
 mod footprint;
 mod helper_pods;
@@ -17,18 +20,20 @@ mod manifests;
 pub mod objects;
 mod permissions;
 mod platform;
+mod priority;
 mod processes;
 mod programs;
 mod reference;
 mod roster;
 mod services;
 mod startup;
+mod volumes;
 mod watch;
 mod workloads;
 
 pub use footprint::{clean_context, clean_recorded};
 pub use hosts::PodNode;
 pub use manifests::Manifests;
-pub use platform::{PodOptions, PodPlatform, Pods};
+pub use platform::{PodOptions, PodPlatform, Pods, Preview};
 pub use programs::run_program;
 pub use workloads::{Workload, running_workloads};

@@ -24,6 +24,21 @@ pub fn name(object: &Value) -> &str {
     text(&object["metadata"]["name"])
 }
 
+/// Returns the API group of an object; an empty one for the core group.
+pub(super) fn group(object: &Value) -> &str {
+    text(&object["apiVersion"]).split_once('/').unwrap_or_default().0
+}
+
+/// Returns the kind and the name of an object.
+pub(super) fn title(object: &Value) -> String {
+    let metadata = &object["metadata"];
+    format!(
+        "{} {}",
+        text(&object["kind"]),
+        metadata["name"].as_str().unwrap_or_else(|| text(&metadata["generateName"]))
+    )
+}
+
 /// Returns the reason and the message of a condition, a state or an event, as one line.
 pub fn explanation(value: &Value) -> String {
     let message: Vec<&str> = text(&value["message"]).split_whitespace().collect();

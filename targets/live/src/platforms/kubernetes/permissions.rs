@@ -76,7 +76,7 @@ pub fn examine(pods: &HelperPods, is_unprivileged: bool) -> Result<Limits, Harne
 
     let helpers = match (is_unprivileged, is_own) {
         (true, _) => Some("it needs a privileged helper pod, which --unprivileged rules out".to_owned()),
-        // A namespace of the run permits them by its label.
+        // The second namespace of the run permits them by its label.
         (false, true) => None,
         (false, false) => refusal_of_helper(pods),
     };

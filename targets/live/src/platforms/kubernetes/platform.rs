@@ -1,6 +1,7 @@
 //! Deploys the pods of a run or finds them, and makes them its nodes.
 
 use super::claim::Claim;
+use super::deployment::Deployment;
 use super::footprint::Footprint;
 use super::helper_pods::HelperPods;
 use super::hosts::{PodHosts, PodNode, Setting};
@@ -8,6 +9,7 @@ use super::kubectl::Kubectl;
 use super::manifests::Manifests;
 use super::objects::Pod;
 use super::permissions::{self, Limits};
+use super::priority::{self, Priority};
 use super::roster::Roster;
 use super::startup::Wanted;
 use super::{programs, reference};
@@ -55,10 +57,21 @@ pub struct PodOptions {
     pub image: String,
     /// Whether the run must do without privileged helpers.
     pub is_unprivileged: bool,
+    /// The kinds, fields and names that the user allows, although they may affect what others own.
+    pub allowed: Vec<String>,
     /// The program `tribunal` on this machine.
     pub program: PathBuf,
     /// The directory with those of the nodes.
     pub logs: PathBuf,
+}
+
+/// What a run would do in a cluster.
+#[derive(Debug, Clone)]
+pub struct Preview {
+    /// What it would create, change and leave out.
+    pub text: String,
+    /// Why it would not start.
+    pub refusal: Option<HarnessError>,
 }
 
 /// Pods as nodes. It needs only `kubectl` on this machine.
@@ -67,8 +80,8 @@ pub struct PodPlatform {
     options: PodOptions,
     helpers: HelperPods,
     limits: Limits,
-    /// Whether a replaced pod of the reference node keeps its data.
-    has_volumes: bool,
+    /// Why a replaced pod of the reference node would lose its data, or else a warning about its volume.
+    volumes: Result<Option<String>, String>,
     system: Option<Arc<dyn System>>,
 }
 
@@ -80,7 +93,7 @@ impl PodPlatform {
     pub fn examine(options: PodOptions) -> Result<PodPlatform, HarnessError> {
         let run = RunId::shared().map_err(|why| HarnessError::new("name the run", why))?.to_string();
         let namespace = if let Pods::Running(namespace) = &options.pods { namespace } else { &run };
-        let helpers = HelperPods {
+        let mut helpers = HelperPods {
             footprint: Footprint::new(options.kubectl.in_namespace(namespace), run.clone()),
             image: options.image.clone(),
             pull_secrets: if let Pods::Manifests(it) = &options.pods {
@@ -88,12 +101,62 @@ impl PodPlatform {
             } else {
                 Vec::new()
             },
+            priority: Priority::Default,
             patience: PATIENCE,
         };
 
         let limits = permissions::examine(&helpers, options.is_unprivileged)?;
-        let has_volumes = !matches!(options.pods, Pods::Reference) || reference::has_volumes(&helpers);
-        Ok(PodPlatform { options, helpers, limits, has_volumes, system: None })
+        if !options.allowed.iter().any(|it| it == priority::ALLOWANCE) {
+            helpers.priority = match Priority::of(&helpers.footprint.kubectl) {
+                // Only a namespace of the run can own a class.
+                Priority::Own(_) if !helpers.footprint.owns_namespace() => Priority::Missing,
+                priority => priority,
+            };
+        }
+        let volumes = match options.pods {
+            Pods::Reference => reference::check_volumes(&helpers, &options.allowed),
+            _ => Ok(None),
+        };
+        Ok(PodPlatform { options, helpers, limits, volumes, system: None })
+    }
+
+    /// Describes what a run would create, change and leave out. It changes nothing.
+    ///
+    /// # Errors
+    /// If the cluster cannot be read.
+    pub fn preview(&self) -> Result<Preview, HarnessError> {
+        let deployment = self.plan()?;
+        let mut created = deployment.as_ref().map(Deployment::titles).unwrap_or_default();
+        if matches!(self.options.pods, Pods::Reference) {
+            let claims = if self.volumes.is_ok() { "and a claim " } else { "" };
+            created
+                .push(format!("StatefulSet {}, with a Service {claims}for each node", reference::WORKLOAD));
+        }
+        created.push(format!("a pod of {} from which clients connect", self.options.image));
+        created.extend(
+            self.limits
+                .helpers
+                .is_none()
+                .then(|| "a privileged helper pod on each machine that has nodes".to_owned()),
+        );
+
+        let workloads =
+            self.replicas().into_iter().map(|(name, pods)| format!("{name}, with {pods} of them"));
+        let refusal = deployment.as_ref().and_then(Deployment::refusal);
+        let copy = deployment.map(|it| it.copy).unwrap_or_default();
+        let sections = [
+            ("It would create", created),
+            ("It would inject faults into the pods of", workloads.collect()),
+            ("It would change", copy.changes),
+            ("It would leave out", copy.left_out),
+            ("It would warn that", copy.warnings),
+        ];
+
+        let mut text = format!("A run would use the {}.\n", self.helpers.footprint.kubectl.place());
+        for (heading, lines) in sections.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+            text += &format!("\n{heading}:\n  {}\n", lines.join("\n  "));
+        }
+        Ok(Preview { text, refusal })
     }
 
     /// Sets the system that the pods run.
@@ -128,51 +191,34 @@ impl PodPlatform {
         Ok(Claim::new(footprint.clone(), Warden::start(command)?, self.options.logs.clone()))
     }
 
+    /// Returns the number of nodes of each workload.
+    fn replicas(&self) -> BTreeMap<String, usize> {
+        let mut replicas = BTreeMap::new();
+        self.options.nodes.iter().for_each(|node| *replicas.entry(node.workload.clone()).or_default() += 1);
+        replicas
+    }
+
+    /// Returns what the run creates first; `None` in a namespace of the user.
+    fn plan(&self) -> Result<Option<Deployment>, HarnessError> {
+        let mut deployment =
+            Deployment::new(&self.helpers, self.limits.helpers.is_none(), &self.options.allowed);
+        match &self.options.pods {
+            Pods::Running(_) => return Ok(None),
+            Pods::Reference => deployment.copy.warnings.extend(self.volumes.clone().unwrap_or_default()),
+            Pods::Manifests(manifests) => deployment.add(&self.helpers, manifests, self.replicas())?,
+        }
+        Ok(Some(deployment))
+    }
+
     /// Creates the namespace of the run and the objects of its system. Returns further addresses of nodes.
     fn deploy(&self, nodes: &[NodeId], rng: &Rng) -> Result<BTreeMap<NodeId, IpAddr>, HarnessError> {
+        self.plan()?.map_or(Ok(()), |deployment| deployment.create(&self.helpers))?;
         match (&self.options.pods, &self.system) {
             (Pods::Reference, Some(system)) => {
-                self.create_namespace()?;
-                reference::deploy(&self.helpers, (&**system, nodes), self.has_volumes, rng)
+                reference::deploy(&self.helpers, (&**system, nodes), self.volumes.is_ok(), rng)
             }
-            (Pods::Manifests(manifests), _) => self.apply(manifests).map(|()| BTreeMap::new()),
             _ => Ok(BTreeMap::new()),
         }
-    }
-
-    fn create_namespace(&self) -> Result<(), HarnessError> {
-        let footprint = &self.helpers.footprint;
-        let mut namespace =
-            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": footprint.metadata(&footprint.run)});
-        if self.limits.helpers.is_none() {
-            namespace["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] = "privileged".into();
-        }
-
-        let doing = format!("create the {}", footprint.kubectl.place());
-        footprint
-            .kubectl
-            .text(&doing, &["create", "--validate=false", "--filename=-"], &namespace.to_string())
-            .map(drop)
-    }
-
-    fn apply(&self, manifests: &Manifests) -> Result<(), HarnessError> {
-        let (Footprint { kubectl, run, .. }, doing) = (&self.helpers.footprint, "apply the manifests");
-        // With a broken extension of the API, the command fails after it has printed all other kinds.
-        let resources = kubectl.printed(doing, &["api-resources", "--namespaced=false", "--no-headers"])?;
-        let of_cluster = resources.lines().filter_map(|line| line.split_whitespace().last()).collect();
-        let replicas = |name: &str| {
-            Some(self.options.nodes.iter().filter(|it| it.workload == name).count())
-                .filter(|count| *count > 0)
-        };
-
-        let (objects, notes) = manifests.confined(run, &of_cluster, replicas).map_err(|why| {
-            HarnessError::new(doing, why)
-                .advise("Remove these objects from the files, or deploy the system yourself and test it with --namespace NAME.")
-        })?;
-        notes.iter().for_each(|note| tracing::warn!("{note}"));
-
-        self.create_namespace()?;
-        kubectl.text(doing, &["create", "--filename=-"], &objects.to_string()).map(drop)
     }
 
     /// Returns the pod of each node once all pods are ready, or else what is missing.
@@ -241,10 +287,16 @@ impl Platform for PodPlatform {
         let services = self.deploy(ids, rng)?;
 
         let (watch, footprint) = (claim.watch()?, &self.helpers.footprint);
-        let relay = self.helpers.start(None, &watch)?;
         let is_reference = matches!(self.options.pods, Pods::Reference);
         let concerns =
             |pod: &Pod| footprint.owns_namespace() || nodes.values().any(|it| it.workload == pod.owner.name);
+        // Only the scheduler preempts, so a relay without a suitable class goes straight to the machine of a node.
+        let machines =
+            Vec::from_iter(watch.roster().pods().filter(|pod| concerns(pod)).map(|pod| pod.machine.clone()));
+        let machine =
+            machines.iter().find(|it| !it.is_empty()).filter(|_| self.helpers.priority == Priority::Missing);
+        let relay = self.helpers.start_relay(machine.map(String::as_str), &watch)?;
+
         let wanted =
             Wanted { patience: self.helpers.patience, concerns: &concerns, is_tribunal: is_reference };
         let seats = wanted.wait(&footprint.kubectl, &watch, |roster| self.ready_pods(&nodes, roster))?;
@@ -290,8 +342,7 @@ impl Platform for PodPlatform {
     }
 
     fn check_disruptions(&self) -> Result<(), String> {
-        let why = "the cluster has no default StorageClass, so a replaced pod would lose its data";
-        if self.has_volumes { Ok(()) } else { Err(why.to_owned()) }
+        self.volumes.clone().map(drop)
     }
 
     fn place(&self) -> Option<String> {

@@ -81,7 +81,7 @@ impl Processes {
         latest.insert(node, taken.clone());
         drop(latest);
 
-        let pid = match self.machines.helper(&pod.machine, &self.watch).map_err(|error| error.to_string())? {
+        let pid = match self.machines.helper(&pod.machine).map_err(|error| error.to_string())? {
             None => self.numbers.fetch_add(1, Ordering::Relaxed),
             Some(helper) => self.machines.register(node, helper, &taken.container)?.ok_or_else(|| {
                 format!(

@@ -1,9 +1,9 @@
 //! Deploys the reference node as a StatefulSet. Its peers are addresses and no names, so each pod has a Service, which keeps its address.
 
 use super::helper_pods::{HelperPods, USER, without_rights};
-use super::objects::list;
 use super::programs::{COMMAND, DATA};
 use super::services::Service;
+use super::volumes::{self, Storage};
 use crate::platform::PORTS;
 use cluster::{HarnessError, NodeConfig, System};
 use history::{NodeId, Rng};
@@ -14,13 +14,25 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 /// The name of the StatefulSet.
 pub const WORKLOAD: &str = "node";
 
-/// Returns whether claims get volumes in the cluster of a run. If the user may not find that out, it is assumed.
-pub fn has_volumes(pods: &HelperPods) -> bool {
-    let is_default = |class: &Value| {
-        class["metadata"]["annotations"]["storageclass.kubernetes.io/is-default-class"] == "true"
-    };
-    let classes = pods.footprint.kubectl.json("list the StorageClasses", &["get", "storageclasses"], "");
-    classes.map_or(true, |classes| list(&classes["items"]).any(is_default))
+/// Checks that the claims of the nodes get new volumes, or any if the user allows that. Returns a warning if these would stay.
+///
+/// # Errors
+/// Why the nodes must do without volumes.
+pub fn check_volumes(pods: &HelperPods, allowed: &[String]) -> Result<Option<String>, String> {
+    let (storage, claim) = (Storage::of(&pods.footprint.kubectl), Value::Null);
+    if storage.as_ref().is_ok_and(|storage| !storage.has_default()) {
+        return Err(
+            "the cluster has no default StorageClass, so a replaced pod would lose its data".to_owned()
+        );
+    }
+
+    let danger = storage.as_ref().map_or_else(|why| Some(why.clone()), |storage| storage.danger(&claim));
+    match danger.filter(|_| !allowed.iter().any(|it| it == volumes::ALLOWANCE)) {
+        Some(danger) => {
+            Err(format!("a replaced pod needs a claim, which {danger} (--allow {})", volumes::ALLOWANCE))
+        }
+        None => Ok(storage.ok().and_then(|storage| storage.retention(&claim))),
+    }
 }
 
 /// Creates the Services and the StatefulSet. Returns the address of each node's Service.
@@ -111,6 +123,7 @@ fn stateful_set(pods: &HelperPods, commands: &[Vec<String>], has_volumes: bool) 
             "template": {"metadata": {"labels": labels}, "spec": {
                 "automountServiceAccountToken": false,
                 "enableServiceLinks": false,
+                "priorityClassName": pods.priority.class(&pods.footprint.run),
                 "terminationGracePeriodSeconds": 5,
                 "securityContext": {"fsGroup": USER},
                 "volumes": Vec::from_iter((!has_volumes).then(|| json!({"name": "data", "emptyDir": {}}))),

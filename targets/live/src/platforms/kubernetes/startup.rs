@@ -81,7 +81,7 @@ impl Wanted<'_> {
                 events.iter().find(is_refusal).filter(|_| waiting.is_empty() && !self.is_tribunal)
             {
                 return Err(HarnessError::new(doing, explanation(event))
-                    .advise("Change the manifests so that the cluster admits them."));
+                    .advise("Change the manifests so that the cluster admits them. With any --allow, the run does not ask for `baseline` itself."));
             }
             if is_late {
                 return Err(self.too_late(&doing, &missing, &waiting, &events));

@@ -1,8 +1,8 @@
-//! Follows the pods of a namespace with `kubectl get --watch`.
+//! Follows the pods of a namespace with a watch of the API. Each watch goes on from the last version that was seen, so no change is lost.
 
-use super::kubectl::{self, Kubectl};
+use super::kubectl::{self, Kubectl, RawPods};
 use super::lock::locked;
-use super::objects::{Pod, list, text};
+use super::objects::{Pod, explanation, list, text};
 use super::roster::Roster;
 use cluster::HarnessError;
 use linux::process::Process;
@@ -17,9 +17,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Servers end a watch after some time, so it is begun again. This many short ones in a row are a failure.
-const ATTEMPTS: u32 = 5;
-const SHORT: Duration = Duration::from_secs(10);
+/// The pods are given up if the API server has been absent for this long.
+const LONGEST_ABSENCE: Duration = Duration::from_secs(300);
+/// The pause before the next watch, and the longest one after failures.
+const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2)];
 
 /// The latest state of the pods. Its thread runs until [`Watch::end`].
 #[derive(Default)]
@@ -31,17 +32,30 @@ pub struct Watch {
     loss: OnceLock<String>,
 }
 
+/// Where the pods come from.
+struct Source {
+    kubectl: Kubectl,
+    pods: RawPods,
+    /// The latest `resourceVersion` that the roster has; `None` if the server no longer knows the changes since then.
+    version: Option<String>,
+}
+
 impl Watch {
     /// Lists the pods, and follows their changes.
     ///
     /// # Errors
     /// If they cannot be listed.
     pub fn start(kubectl: &Kubectl) -> Result<Arc<Watch>, HarnessError> {
-        let watch = Arc::new(Watch::default());
-        watch.list(kubectl)?;
+        Watch::with_patience(kubectl, LONGEST_ABSENCE)
+    }
 
-        let (following, kubectl) = (Arc::clone(&watch), kubectl.clone());
-        thread::spawn(move || following.keep_following(&kubectl));
+    fn with_patience(kubectl: &Kubectl, patience: Duration) -> Result<Arc<Watch>, HarnessError> {
+        let watch = Arc::new(Watch::default());
+        let mut source = Source { kubectl: kubectl.clone(), pods: kubectl.raw_pods(), version: None };
+        watch.list(&mut source)?;
+
+        let following = Arc::clone(&watch);
+        thread::spawn(move || following.keep_following(source, patience));
         Ok(watch)
     }
 
@@ -81,8 +95,11 @@ impl Watch {
         self.changed.notify_all();
     }
 
-    fn list(&self, kubectl: &Kubectl) -> Result<(), HarnessError> {
-        let all = kubectl.json(&format!("list the pods in {}", kubectl.place()), &["get", "pods"], "")?;
+    fn list(&self, source: &mut Source) -> Result<(), HarnessError> {
+        let (doing, arguments) =
+            (format!("list the pods in {}", source.kubectl.place()), source.pods.arguments("get", ""));
+        let all = source.kubectl.text(&doing, &Vec::from_iter(arguments.iter().map(String::as_str)), "")?;
+        let all: Value = serde_json::from_str(&all).map_err(|why| HarnessError::new(doing, why))?;
         let pods = Vec::from_iter(list(&all["items"]).map(Pod::of));
         let ids = BTreeSet::from_iter(pods.iter().map(|pod| pod.uid.clone()));
 
@@ -90,34 +107,54 @@ impl Watch {
             roster.retain(|uid| ids.contains(uid));
             pods.into_iter().for_each(|pod| roster.update(pod));
         });
+        source.version = Some(text(&all["metadata"]["resourceVersion"]).to_owned());
         Ok(())
     }
 
-    fn keep_following(&self, kubectl: &Kubectl) {
-        let mut failures = 0;
-        loop {
-            let begin = Instant::now();
-            let why = self.follow(kubectl).unwrap_or_else(|error| error.to_string());
-            if self.is_over() {
-                return;
+    fn keep_following(&self, mut source: Source, patience: Duration) {
+        let (mut absent_since, mut pause) = (None, PAUSES[0]);
+        while !self.is_over() {
+            let listed = if source.version.is_none() { self.list(&mut source) } else { Ok(()) };
+            let before = source.version.clone();
+            let result = listed.map_err(|error| error.why).and_then(|()| self.follow(&mut source));
+            if result.is_ok() || source.version.is_some() && source.version != before {
+                (absent_since, pause) = (None, PAUSES[0]);
             }
 
-            failures = if begin.elapsed() < SHORT { failures + 1 } else { 0 };
-            if failures >= ATTEMPTS {
-                self.loss.get_or_init(|| format!("the pods can no longer be watched: {why}"));
-                return;
+            if let Some(why) = result.err().filter(|_| !self.is_over()) {
+                if absent_since.get_or_insert_with(Instant::now).elapsed() >= patience {
+                    self.loss.get_or_init(|| {
+                        format!("the pods could not be watched for {} s: {why}", patience.as_secs())
+                    });
+                    return;
+                }
+                // A single failure is routine. This holds once in each absence, at its third failure.
+                if pause == PAUSES[0] * 4 {
+                    tracing::warn!("changes of pods are noticed late, because their watch fails: {why}");
+                }
+                pause = PAUSES[1].min(pause * 2);
             }
-            // A new watch does not report the pods that have gone meanwhile.
-            thread::sleep(Duration::from_millis(500) * failures);
-            let _found_again = self.list(kubectl);
+            thread::sleep(pause);
         }
     }
 
-    /// Runs one watch, and returns why it has ended.
-    fn follow(&self, kubectl: &Kubectl) -> io::Result<String> {
-        let mut errors = tempfile::tempfile()?;
-        let mut command =
-            kubectl.command(&["get", "pods", "--watch", "--output-watch-events", "--output=json"]);
+    /// Runs one watch until the server ends it.
+    fn follow(&self, source: &mut Source) -> Result<(), String> {
+        let why = self.read_events(source).unwrap_or_else(|error| Some(error.to_string()));
+        // The version is too old, or too new for a server that was restored.
+        if why.as_ref().is_some_and(|why| why.contains("resource version") || why.contains("Expired")) {
+            source.version = None;
+        }
+        why.map_or(Ok(()), Err)
+    }
+
+    /// Passes the events of one watch to the roster. Returns why it has failed, if it has.
+    fn read_events(&self, source: &mut Source) -> io::Result<Option<String>> {
+        let (mut errors, version) = (tempfile::tempfile()?, source.version.as_deref().unwrap_or_default());
+        let query =
+            format!("?watch=true&allowWatchBookmarks=true&timeoutSeconds=60&resourceVersion={version}");
+        let mut command = source.kubectl.command(&[]);
+        command.args(source.pods.arguments("get", &query));
         // Ctrl-C must not end it before the faults are repaired.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors.try_clone()?);
         linux::process::kill_on_parent_exit(&mut command);
@@ -125,18 +162,82 @@ impl Watch {
         *locked(&self.command) = Process::of(child.id());
 
         let output = child.stdout.take().filter(|_| !self.is_over()).map(BufReader::new);
-        let events =
-            output.into_iter().flat_map(|output| serde_json::Deserializer::from_reader(output).into_iter());
-        for event in events.map_while(Result::<Value, _>::ok).take_while(|event| event["type"] != "ERROR") {
+        let mut events = output
+            .into_iter()
+            .flat_map(|output| serde_json::Deserializer::from_reader(output).into_iter::<Value>());
+        let failure = events.find_map(|event| match event {
+            Ok(event) if event["type"] == "ERROR" => Some(explanation(&event["object"])),
+            Ok(event) => {
+                self.apply(&event);
+                source.version = Some(text(&event["object"]["metadata"]["resourceVersion"]).to_owned());
+                None
+            }
+            Err(why) => Some(format!("kubectl printed no JSON: {why}")),
+        });
+
+        if failure.is_some() || self.is_over() {
+            child.kill()?;
+        }
+        let (status, cause) = (child.wait()?, kubectl::cause(&kubectl::written(&mut errors)?));
+        Ok(failure.or((!status.success()).then_some(cause)))
+    }
+
+    fn apply(&self, event: &Value) {
+        if event["type"] != "BOOKMARK" {
             let pod = Pod::of(&event["object"]);
-            let gone = (text(&event["type"]) == "DELETED").then(|| pod.uid.clone());
+            let gone = (event["type"] == "DELETED").then(|| pod.uid.clone());
             self.change(|roster| {
                 roster.update(pod);
                 roster.retain(|uid| gone.as_deref() != Some(uid));
             });
         }
+    }
+}
 
-        child.kill().and_then(|()| child.wait())?;
-        Ok(kubectl::cause(&kubectl::written(&mut errors)?))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Has the pod `a` at version 1. After six failures it reports that `b` has replaced it, and then forgets its past.
+    const SERVER: &str = r#"
+        pod() { echo "{\"metadata\": {\"uid\": \"$1\", \"resourceVersion\": \"$2\"}}"; }
+        event() { echo "{\"type\": \"$1\", \"object\": $(pod "$2" "$3")}"; }
+        case $2 in
+        *Version=1)
+            echo >>failures
+            [ "$(wc -l <failures)" -gt 6 ] || { echo "The connection to the server was refused" >&2; exit 1; }
+            event DELETED a 2; event ADDED b 3; event BOOKMARK "" 4;;
+        *Version=4) [ ! -e seen ] || echo '{"type": "ERROR", "object": {"reason": "Expired", "code": 410}}';;
+        *Version=9) ;;
+        */pods) if [ -e seen ]; then set -- c 9; else set -- a 1; fi
+            echo "{\"metadata\": {\"resourceVersion\": \"$2\"}, \"items\": [$(pod "$1" "$2")]}";;
+        *) exit 1;;
+        esac"#;
+
+    fn has_only(watch: &Watch, uid: &str) -> bool {
+        watch
+            .wait(Duration::from_secs(120), |roster| {
+                roster.pods().map(|pod| &*pod.uid).eq([uid]).then_some(())
+            })
+            .is_some()
+    }
+
+    #[test]
+    fn a_watch_outlives_an_absent_server_and_lists_again_only_if_its_version_has_expired() {
+        let directory = tempfile::tempdir().unwrap();
+        let watch = Watch::start(&Kubectl::scripted(directory.path(), SERVER)).unwrap();
+        assert!(has_only(&watch, "b"));
+
+        std::fs::write(directory.path().join("seen"), "").unwrap();
+        assert!(has_only(&watch, "c") && watch.loss().is_none());
+        watch.end();
+    }
+
+    #[test]
+    fn a_server_that_stays_absent_is_a_loss() {
+        let directory = tempfile::tempdir().unwrap();
+        let watch =
+            Watch::with_patience(&Kubectl::scripted(directory.path(), SERVER), Duration::ZERO).unwrap();
+        assert!(watch.loss.wait().ends_with("was refused"));
     }
 }

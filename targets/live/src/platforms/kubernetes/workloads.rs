@@ -15,6 +15,8 @@ pub struct Workload {
     pub replicas: u16,
     /// The TCP ports that they declare.
     pub ports: Vec<u16>,
+    /// Whether they may connect to each other. Those of a stateless tier do not.
+    pub has_peers: bool,
 }
 
 /// Returns the workloads that have pods in a namespace: all, or those whose pods have these labels.
@@ -23,6 +25,8 @@ pub struct Workload {
 /// If there are none, two have the same name, or the selector leaves out some pods of one.
 pub fn running_workloads(kubectl: &Kubectl, selector: Option<&str>) -> Result<Vec<Workload>, HarnessError> {
     let doing = format!("find the pods in {}", kubectl.place());
+    let services = kubectl.items("services");
+    let is_headless = services.map_or(true, |all| all.iter().any(|it| it["spec"]["clusterIP"] == "None"));
     let workloads = |selector: &str| {
         let pods = kubectl.json(&doing, &["get", "pods", &format!("--selector={selector}")], "")?;
         let mut found = BTreeMap::<Owner, Workload>::new();
@@ -30,7 +34,11 @@ pub fn running_workloads(kubectl: &Kubectl, selector: Option<&str>) -> Result<Ve
             let pod = Pod::of(object);
             if pod.stays() && pod.owner.kind != "Job" {
                 let (name, ports) = (pod.owner.name.clone(), declared_ports(&object["spec"]));
-                found.entry(pod.owner).or_insert(Workload { name, replicas: 0, ports }).replicas += 1;
+                let has_peers = is_headless || pod.owner.kind != "Deployment";
+                found
+                    .entry(pod.owner)
+                    .or_insert(Workload { name, replicas: 0, ports, has_peers })
+                    .replicas += 1;
             }
         }
         Ok::<_, HarnessError>(found)

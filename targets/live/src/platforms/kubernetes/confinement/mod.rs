@@ -1,0 +1,341 @@
+//! Makes a copy of manifests that touches nothing outside the namespace of a run.
+//!
+//! Only the kinds and fields of `rules.rs` pass. Any other kind is left out, and any other field is removed or refused, unless the user
+//! allows it by its name.
+
+mod names;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+use super::manifests::Manifests;
+use super::objects::{group, list, name, text, title};
+use names::Names;
+pub use rules::CLASS_ANNOTATION;
+use rules::{Rule, Shape, is_among};
+use serde_json::{Map, Value};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Where a Pod, a workload and a CronJob describe their pods.
+const POD_SPECS: [&str; 3] = ["/spec/jobTemplate/spec/template/spec", "/spec/template/spec", "/spec"];
+
+/// The cluster into which a copy goes.
+#[derive(Default)]
+pub struct Destination {
+    pub namespace: String,
+    /// The groups and the kinds of objects that have no namespace.
+    pub of_cluster: BTreeSet<(String, String)>,
+    /// Its Services, as `name.namespace`.
+    pub services: BTreeSet<String>,
+    /// The number of pods that some workloads must have.
+    pub replicas: BTreeMap<String, usize>,
+}
+
+/// The objects that a run creates, and how they differ from the manifests. Each text is a sentence.
+#[derive(Debug, Default)]
+pub struct Confined {
+    pub objects: Vec<Value>,
+    pub changes: Vec<String>,
+    pub left_out: Vec<String>,
+    pub warnings: Vec<String>,
+    /// Why the objects must not be created.
+    pub refusals: Vec<String>,
+}
+
+impl Confined {
+    /// Confines manifests to the namespace of a destination.
+    pub fn of(manifests: &Manifests, destination: &Destination) -> Confined {
+        let mut confiner = Confiner { allowed: manifests.allowed(), ..Confiner::default() };
+        let kept = Vec::from_iter(manifests.objects().filter(|object| confiner.keeps(object, destination)));
+
+        let namespaces = BTreeSet::from_iter(kept.iter().map(|it| text(&it["metadata"]["namespace"])));
+        let namespaces = Vec::from_iter(namespaces.into_iter().filter(|namespace| !namespace.is_empty()));
+        if namespaces.len() > 1 {
+            let all = namespaces.join(", ");
+            confiner
+                .copy
+                .refusals
+                .push(format!("they are for several namespaces ({all}), and a run has one"));
+        }
+
+        let of_kind = |kind: &'static str| {
+            kept.iter().copied().filter(move |it| it["apiVersion"] == "v1" && it["kind"] == kind)
+        };
+        let names = |own| Names {
+            old: namespaces.first().copied(),
+            new: &destination.namespace,
+            own,
+            deployed: &destination.services,
+            changes: BTreeSet::new(),
+            foreign: BTreeSet::new(),
+        };
+        let mut in_texts = names(of_kind("Service").map(name).collect());
+        let mut in_aliases = names(of_kind("Service").filter(|it| !is_alias(it)).map(name).collect());
+        let accounts = Vec::from_iter(of_kind("ServiceAccount").map(name));
+
+        for mut object in kept.iter().copied().cloned() {
+            confiner.title = title(&object);
+            confiner.filter(&mut object);
+            confiner.follow_alias(&mut object, &mut in_aliases);
+            confiner.set_replicas(&mut object, &destination.replicas);
+            move_to(&mut object, &destination.namespace, &accounts);
+            in_texts.redirect(&mut object);
+            confiner.copy.objects.push(object);
+        }
+
+        in_texts.changes.append(&mut in_aliases.changes);
+        confiner.finish(in_texts)
+    }
+
+    /// Returns the claims, also those that workloads and pods would create, each with the title of its object.
+    pub fn claims(&self) -> impl Iterator<Item = (String, &Value)> {
+        self.objects.iter().filter(|object| is_known(object)).flat_map(|object| {
+            let own = Some(object).filter(|object| object["kind"] == "PersistentVolumeClaim");
+            let volumes = pod_spec(object).into_iter().flat_map(|spec| list(&spec["volumes"]));
+            let of_pods = volumes.filter_map(|volume| volume.pointer("/ephemeral/volumeClaimTemplate"));
+            list(&object["spec"]["volumeClaimTemplates"])
+                .chain(own)
+                .chain(of_pods)
+                .map(|it| (title(object), it))
+        })
+    }
+
+    /// Gives this PriorityClass to all pods, except those whose own the user has allowed.
+    pub fn set_priority_class(&mut self, class: &str) {
+        for object in &mut self.objects {
+            let spec = place_of_pods(object).and_then(|place| object.pointer_mut(place));
+            if let Some(spec) = spec.filter(|spec| rules::is_blank(&spec["priorityClassName"])) {
+                // The cluster refuses a number that differs from that of the class.
+                spec.as_object_mut().map(|fields| fields.remove("priority"));
+                spec["priorityClassName"] = class.into();
+            }
+        }
+    }
+
+    /// Returns whether the pods are sure to need no more than the Pod Security Standard `baseline`, as far as only rules have let
+    /// their fields pass.
+    pub fn meets_baseline(&self) -> bool {
+        self.objects.iter().filter_map(pod_spec).all(|spec| {
+            let mut containers = list(&spec["containers"]).chain(list(&spec["initContainers"]));
+            rules::is_blank(&spec["securityContext"]["sysctls"])
+                && containers.all(|it| {
+                    rules::adds_only(&it["securityContext"]["capabilities"], &[rules::USUAL_CAPABILITIES])
+                })
+        })
+    }
+}
+
+/// Applies the rules to one object after the other.
+#[derive(Default)]
+struct Confiner<'c> {
+    allowed: &'c [String],
+    /// The kind and the name of the present object.
+    title: String,
+    /// Whether that is a Service that may be reached from outside.
+    is_exposed: bool,
+    /// The objects that each sentence is about. Charts repeat the same in many.
+    changed: BTreeMap<String, BTreeSet<String>>,
+    refused: BTreeMap<String, BTreeSet<String>>,
+    left_out: BTreeMap<String, BTreeSet<String>>,
+    removed_annotations: BTreeSet<String>,
+    copy: Confined,
+}
+
+impl Confiner<'_> {
+    fn allows(&self, what: &str) -> bool {
+        self.allowed.iter().any(|it| it == what)
+    }
+
+    fn change(&mut self, sentence: String) {
+        self.changed.entry(sentence).or_default().insert(self.title.clone());
+    }
+
+    fn refuse(&mut self, field: &str, effect: &str) {
+        if !self.allows(field) {
+            let sentence = format!("{field} {effect} (--allow {field})");
+            self.refused.entry(sentence).or_default().insert(self.title.clone());
+        }
+    }
+
+    /// Returns whether an object is part of the copy, and notes why if it is not.
+    fn keeps(&mut self, object: &Value, destination: &Destination) -> bool {
+        let (group, kind) = (group(object), text(&object["kind"]));
+        let why = match (group, kind) {
+            _ if is_other_hook(object) => "a hook of Helm that is not for the installation".to_owned(),
+            ("", "Namespace") => "the run has a namespace of its own".to_owned(),
+            ("scheduling.k8s.io", "PriorityClass") => {
+                "it would be installed for the whole cluster".to_owned()
+            }
+            _ if destination.of_cluster.contains(&(group.to_owned(), kind.to_owned())) => {
+                self.copy
+                    .refusals
+                    .push(format!("{} would be installed for the whole cluster", title(object)));
+                return false;
+            }
+            _ if is_created(object, self.allowed) => return true,
+            ("batch", "CronJob") => {
+                "its jobs, such as backups, would run at any time (--allow CronJob)".to_owned()
+            }
+            _ => format!("its kind is not known to stay inside a namespace (--allow {kind})"),
+        };
+        self.left_out.entry(why).or_default().insert(title(object));
+        false
+    }
+
+    /// Applies the rules to the fields of an object. Of a kind that only the user knows, all but the metadata passes.
+    fn filter(&mut self, object: &mut Value) {
+        let shape = rules::shape(group(object), text(&object["kind"]));
+
+        let exposure = text(&object["spec"]["type"]).to_owned();
+        self.is_exposed = self.allows(&exposure);
+        if shape.is_some() && !self.is_exposed && is_among(&exposure, "NodePort LoadBalancer") {
+            self.change(format!("the type {exposure} becomes ClusterIP (--allow {exposure})"));
+            object["spec"]["type"] = "ClusterIP".into();
+        }
+
+        let rule =
+            |field: &str| rules::COMMON.rule(field).or(shape.map_or(Some(Rule::Pass), |it| it.rule(field)));
+        if let Some(fields) = object.as_object_mut() {
+            fields.retain(|field, value| self.stays(field, value, rule(field)));
+        }
+    }
+
+    fn within(&mut self, value: &mut Value, shape: &Shape) {
+        match value {
+            Value::Array(parts) => parts.iter_mut().for_each(|part| self.within(part, shape)),
+            Value::Object(fields) => {
+                fields.retain(|field, value| self.stays(field, value, shape.rule(field)))
+            }
+            // The cluster refuses a value of another type.
+            _ => {}
+        }
+    }
+
+    /// Applies a rule to a field, and returns whether the field stays.
+    fn stays(&mut self, field: &str, value: &mut Value, rule: Option<Rule>) -> bool {
+        match rule {
+            _ if value.is_null() => return false,
+            Some(Rule::Reset) => return false,
+            Some(Rule::OfExposure) => return self.is_exposed,
+            Some(Rule::Within(shape)) => self.within(value, shape),
+            Some(Rule::Annotations) => value.as_object_mut().into_iter().for_each(|it| self.annotations(it)),
+            Some(Rule::Remove(accepts, effect)) if !accepts(value) && !self.allows(field) => {
+                self.change(format!("{field} is removed, because it {effect} (--allow {field})"));
+                return false;
+            }
+            Some(Rule::Refuse(accepts, effect)) if !accepts(value) => self.refuse(field, effect),
+            Some(Rule::Pass | Rule::Remove(..) | Rule::Refuse(..)) => {}
+            None if value.as_array().is_some_and(Vec::is_empty) => {}
+            None => self.refuse(field, "is not known to stay inside a namespace"),
+        }
+        true
+    }
+
+    fn annotations(&mut self, annotations: &mut Map<String, Value>) {
+        // It repeats the deployed object.
+        annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
+        annotations.retain(|key, _| {
+            let domain = key.split('/').next().unwrap_or_default();
+            let stays = rules::is_harmless_annotation(key) || self.allows(key) || self.allows(domain);
+            self.removed_annotations.extend((!stays).then(|| key.clone()));
+            stays
+        });
+    }
+
+    /// Lets a Service of the type ExternalName pass only if it stands for another Service of the copy.
+    fn follow_alias(&mut self, object: &mut Value, names: &mut Names<'_>) {
+        if !is_alias(object) {
+            return;
+        }
+        let target = text(&object["spec"]["externalName"]).to_owned();
+        match names.in_text(&target) {
+            same if same == target => {
+                self.refuse("externalName", &format!("leads out of the copy, to {target}"))
+            }
+            own => object["spec"]["externalName"] = own.into(),
+        }
+    }
+
+    fn set_replicas(&mut self, object: &mut Value, replicas: &BTreeMap<String, usize>) {
+        let written = object["spec"]["replicas"].as_u64().unwrap_or(1);
+        let count =
+            replicas.get(name(object)).filter(|count| is_workload(object) && **count as u64 != written);
+        if let Some((count, spec)) = count.zip(object.get_mut("spec").and_then(Value::as_object_mut)) {
+            spec.insert("replicas".to_owned(), (*count).into());
+            self.change(format!("it gets the {count} replicas of its role in place of {written}"));
+        }
+    }
+
+    fn finish(mut self, names: Names<'_>) -> Confined {
+        for (service, exists) in names.foreign {
+            match exists {
+                _ if self.allows(&service) => {}
+                true => self.copy.refusals.push(format!(
+                    "they name {service}, which is deployed outside the copy and could get its writes (--allow {service})"
+                )),
+                false => self.copy.warnings.push(format!(
+                    "the manifests name {service}, which is a Service neither of them nor of the cluster"
+                )),
+            }
+        }
+
+        let sentences = |all: BTreeMap<String, BTreeSet<String>>| {
+            all.into_iter().map(|(what, titles)| format!("{}: {what}", Vec::from_iter(titles).join(", ")))
+        };
+        let annotations = Vec::from_iter(self.removed_annotations).join(", ");
+        let annotations = (!annotations.is_empty()).then(|| {
+            format!("annotations for other controllers are removed: {annotations} (--allow with a key or its domain)")
+        });
+        self.copy.changes.extend(sentences(self.changed).chain(annotations).chain(names.changes));
+        self.copy.left_out.extend(sentences(self.left_out));
+        self.copy.refusals.extend(sentences(self.refused));
+        self.copy
+    }
+}
+
+/// Returns whether a copy has this object, unless it is one for the whole cluster.
+pub fn is_created(object: &Value, allowed: &[String]) -> bool {
+    let is_allowed = allowed.iter().any(|kind| object["kind"] == **kind);
+    !is_other_hook(object) && (is_allowed || is_known(object) && object["kind"] != "CronJob")
+}
+
+/// Returns whether an object is a StatefulSet or a Deployment.
+pub fn is_workload(object: &Value) -> bool {
+    group(object) == "apps" && is_among(text(&object["kind"]), "StatefulSet Deployment")
+}
+
+fn is_known(object: &Value) -> bool {
+    rules::shape(group(object), text(&object["kind"])).is_some()
+}
+
+/// `helm template` also prints the hooks for tests, upgrades and deletions.
+fn is_other_hook(object: &Value) -> bool {
+    object["metadata"]["annotations"]["helm.sh/hook"].as_str().is_some_and(|hook| !hook.contains("install"))
+}
+
+fn is_alias(object: &Value) -> bool {
+    is_known(object) && object["spec"]["type"] == "ExternalName"
+}
+
+fn place_of_pods(object: &Value) -> Option<&'static str> {
+    let has_pods = |place: &&str| object.pointer(place).is_some_and(|spec| spec["containers"].is_array());
+    POD_SPECS.into_iter().find(has_pods).filter(|_| is_known(object))
+}
+
+fn pod_spec(object: &Value) -> Option<&Value> {
+    object.pointer(place_of_pods(object)?)
+}
+
+/// Moves an object into a namespace, and the references of a RoleBinding to these service accounts too.
+fn move_to(object: &mut Value, namespace: &str, accounts: &[&str]) {
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.insert("namespace".to_owned(), namespace.into());
+    }
+
+    for subject in object.get_mut("subjects").and_then(Value::as_array_mut).into_iter().flatten() {
+        let name = text(&subject["name"]);
+        if subject["kind"] == "ServiceAccount" && (name == "default" || accounts.contains(&name)) {
+            subject["namespace"] = namespace.into();
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Finds the names of Services and of the old namespace in the texts of manifests. Those of the copy's own are changed, since its pods
+//! would otherwise join or change the deployed system.
+
+use super::rules::is_among;
+use crate::platforms::kubernetes::objects::text;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The fields that have no address, and of which some must match a key elsewhere.
+const NO_ADDRESS: &str = "name image labels matchLabels matchExpressions selector key path subPath mountPath";
+/// The label by which selectors name a namespace.
+const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+/// The Services that all pods use.
+const OF_EVERY_POD: &str = "kubernetes.default kube-dns.kube-system coredns.kube-system";
+
+/// Changes names, and collects what it has found.
+pub struct Names<'n> {
+    /// The namespace that the manifests name, if any.
+    pub old: Option<&'n str>,
+    pub new: &'n str,
+    /// The Services of the manifests.
+    pub own: Vec<&'n str>,
+    /// The Services of the cluster, as `name.namespace`.
+    pub deployed: &'n BTreeSet<String>,
+    /// A sentence for each change.
+    pub changes: BTreeSet<String>,
+    /// The Services outside the manifests that are named, as `name.namespace.svc`, and whether each exists.
+    pub foreign: BTreeSet<(String, bool)>,
+}
+
+impl Names<'_> {
+    /// Changes the names in an object.
+    pub fn redirect(&mut self, object: &mut Value) {
+        let encoded = if object["kind"] == "Secret" { "data" } else { "binaryData" };
+        for (key, value) in object.as_object_mut().into_iter().flatten() {
+            match value.as_object_mut().filter(|_| key == encoded) {
+                Some(entries) => entries.iter_mut().for_each(|(key, value)| self.in_encoded(key, value)),
+                None => self.in_field(key, value, true),
+            }
+        }
+    }
+
+    fn in_encoded(&mut self, key: &str, value: &mut Value) {
+        let bytes = BASE64_STANDARD.decode(text(value).replace(['\r', '\n'], "")).ok();
+        let Some(plain) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) else { return };
+
+        let mut changed = Value::from(&*plain);
+        self.in_entry(key, &mut changed);
+        if changed != plain {
+            *value = BASE64_STANDARD.encode(text(&changed)).into();
+        }
+    }
+
+    /// The keys of data are the user's, so `name` or `path` may have an address there.
+    fn in_entry(&mut self, key: &str, value: &mut Value) {
+        self.in_field(if is_among(key, NO_ADDRESS) { "" } else { key }, value, true);
+    }
+
+    fn in_field(&mut self, key: &str, value: &mut Value, may_be_address: bool) {
+        let may_be_address = may_be_address && !is_among(key, NO_ADDRESS);
+        let names_namespace = |key: &str| key.to_ascii_uppercase().contains("NAMESPACE");
+
+        if names_namespace(text(&value["name"])) && value["value"] == self.old.unwrap_or("default") {
+            self.note_namespace(&format!("the variable {}", text(&value["name"])));
+            value["value"] = self.new.into();
+        }
+
+        match value {
+            Value::Array(parts) => parts.iter_mut().for_each(|part| self.in_field(key, part, may_be_address)),
+            Value::Object(entries) if is_among(key, "data stringData") => {
+                entries.iter_mut().for_each(|(key, value)| self.in_entry(key, value));
+            }
+            Value::Object(parts) => {
+                parts.iter_mut().for_each(|(key, part)| self.in_field(key, part, may_be_address));
+            }
+            Value::String(whole)
+                if Some(&**whole) == self.old
+                    && (key == NAME_LABEL || may_be_address && names_namespace(key)) =>
+            {
+                self.note_namespace(&format!("the key {key}"));
+                self.new.clone_into(whole);
+            }
+            // `Confiner` decides about an alias, which must not become its own target.
+            Value::String(whole) if may_be_address && key != "externalName" => *whole = self.in_text(whole),
+            _ => {}
+        }
+    }
+
+    fn note_namespace(&mut self, what: &str) {
+        let old = self.old.unwrap_or("default");
+        self.changes.insert(format!("{what} gets the namespace of the run in place of {old}"));
+    }
+
+    /// Returns a text with the names of the copy's own Services in its namespace.
+    pub fn in_text(&mut self, whole: &str) -> String {
+        let is_of_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+        let (mut changed, mut rest) = (String::new(), whole);
+
+        while let Some(start) = rest.find(is_of_name) {
+            changed += &rest[..start];
+            let end = rest[start..].find(|c| !is_of_name(c)).map_or(rest.len(), |length| start + length);
+            let name = self.in_name(&rest[start..end], (&changed, &rest[end..]));
+            changed += &name;
+            rest = &rest[end..];
+        }
+        changed + rest
+    }
+
+    /// Returns one name with dots, which stands between the texts `before` and `after`.
+    fn in_name(&mut self, name: &str, (before, after): (&str, &str)) -> String {
+        let mut labels = Vec::from_iter(name.split('.'));
+        let svc = (1..labels.len()).find(|at| labels[*at].eq_ignore_ascii_case("svc"));
+        let at = svc.unwrap_or(labels.len()) - 1;
+
+        // Scripts put names together, as in `$POD.db`, `${NAME}-headless.prod.svc` and `%s.prod.svc`.
+        let literal = |at: usize| {
+            let is_computed = at == 0 && (before.ends_with(['$', '%', '_']) || name.starts_with('-'));
+            Some(labels[at].to_ascii_lowercase()).filter(|label| !label.is_empty() && !is_computed)
+        };
+        let Some(namespace) = literal(at) else { return name.to_owned() };
+        let service = at.checked_sub(1).and_then(literal);
+        let short = format!("{}.{namespace}", service.as_deref().unwrap_or("*"));
+        let exists = match service {
+            Some(_) => self.deployed.contains(&short),
+            None => self.deployed.iter().any(|it| it.ends_with(&short[1..])),
+        };
+
+        // Manifests without a namespace may have been rendered for any.
+        let is_own = match &service {
+            Some(service) => self.own.contains(&&**service) && self.old.is_none_or(|old| old == namespace),
+            None => self.old.unwrap_or("default") == namespace,
+        };
+        // Without `.svc`, it may as well be a file or a property.
+        let has_port =
+            after.strip_prefix(':').is_some_and(|port| port.starts_with(|c: char| c.is_ascii_digit()));
+        let is_host = has_port
+            || before.ends_with("//")
+            || before.ends_with('@')
+            || before.is_empty() && after.is_empty();
+        let is_service =
+            svc.is_some() || service.is_some() && (exists || is_own && is_host && self.old.is_some());
+
+        if is_service && !is_among(&short, OF_EVERY_POD) {
+            if is_own {
+                self.changes
+                    .insert(format!("the name {short}.svc is changed to that of the run's own Service"));
+                labels[at] = self.new;
+            } else if exists || service.is_some() {
+                self.foreign.insert((format!("{short}.svc"), exists));
+            }
+        }
+        labels.join(".")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn names<'n>(old: Option<&'n str>, deployed: &'n BTreeSet<String>) -> Names<'n> {
+        Names {
+            old,
+            new: "own",
+            own: vec!["db"],
+            deployed,
+            changes: BTreeSet::new(),
+            foreign: BTreeSet::new(),
+        }
+    }
+
+    #[test]
+    fn names_of_own_services_are_changed_and_those_of_others_reported() {
+        let deployed = ["orders.data", "kubernetes.default"].map(str::to_owned).into();
+        for (old, new, foreign) in [
+            (
+                "a=http://db-0.db.prod.svc.cluster.local:1,db.prod.svc",
+                "a=http://db-0.db.own.svc.cluster.local:1,db.own.svc",
+                None,
+            ),
+            (
+                "$POD.${NAME}-peers.prod.svc %s.prod.svc prod.svc.local",
+                "$POD.${NAME}-peers.own.svc %s.own.svc own.svc.local",
+                None,
+            ),
+            ("redis://db.prod/0 DB.Prod:1", "redis://db.own/0 DB.own:1", None),
+            ("db.$(NS).svc db.$NS.svc db.prod.svcs cat db.prod kubernetes.default.svc my.svc", "", None),
+            ("orders.data.example.com orders.database", "", None),
+            ("postgres://orders.data.svc.cluster.local/shop", "", Some(("orders.data.svc", true))),
+            ("host=orders.data port=1", "", Some(("orders.data.svc", true))),
+            ("$(SHARD).data.svc", "", Some(("*.data.svc", true))),
+            ("db.staging.svc", "", Some(("db.staging.svc", false))),
+            ("my-db.prod.svc", "", Some(("my-db.prod.svc", false))),
+        ] {
+            let mut names = names(Some("prod"), &deployed);
+            assert_eq!(names.in_text(old), if new.is_empty() { old } else { new });
+            assert_eq!(names.changes.is_empty(), new.is_empty(), "{old}");
+            assert_eq!(
+                names.foreign,
+                foreign.map(|(name, exists)| (name.to_owned(), exists)).into_iter().collect()
+            );
+        }
+        assert_eq!(names(None, &deployed).in_text("db.any.svc db.conf:1"), "db.own.svc db.conf:1");
+    }
+
+    #[test]
+    fn encoded_data_and_settings_are_changed_but_no_label() {
+        let secret = |host: &str, namespace: &str| {
+            json!({
+                "kind": "Secret",
+                "metadata": {"name": "db.prod", "labels": {"namespace": "prod"}},
+                "data": {"name": BASE64_STANDARD.encode(format!("pg://a:b@{host}/c")), "binary": "/w=="},
+                "stringData": {"WATCH_NAMESPACE": namespace, "stage": "prod", "path": host},
+            })
+        };
+        let mut object = secret("db.prod.svc", "prod");
+        names(Some("prod"), &BTreeSet::new()).redirect(&mut object);
+        assert_eq!(object, secret("db.own.svc", "own"));
+    }
+
+    #[test]
+    fn any_text_is_redirected_without_other_changes() {
+        let (mut rng, deployed) = (history::Rng::new(1), BTreeSet::new());
+        let parts = ["db", ".", "svc", ".svc", "é", "-", "prod", ".prod", " ", "$", ":1"];
+        for _ in 0..5000 {
+            let whole: String = (0..rng.below(8)).map(|_| *rng.pick(&parts).unwrap()).collect();
+            let mut names = names(Some("prod"), &deployed);
+            let changed = names.in_text(&whole);
+            assert_eq!((changed.replace("own", "prod"), changed == whole), (whole, names.changes.is_empty()));
+        }
+    }
+}

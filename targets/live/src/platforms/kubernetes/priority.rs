@@ -1,0 +1,97 @@
+//! Keeps the pods of a run from preempting others.
+//!
+//! Even a pod without a PriorityClass preempts those of a lower priority. The cluster refuses `preemptionPolicy: Never` in a pod unless its
+//! class has it, so the run may need a class of its own.
+
+use super::kubectl::Kubectl;
+use super::objects::name;
+use serde_json::Value;
+
+/// What the user allows so that pods have the default priority of the cluster.
+pub const ALLOWANCE: &str = "preemption";
+
+/// The PriorityClass of the pods of a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Priority {
+    /// They need none.
+    Default,
+    /// The run creates one with this value, which is named after it.
+    Own(i64),
+    Existing(String),
+    /// They would need one, but there is none.
+    Missing,
+}
+
+impl Priority {
+    /// Finds out what the pods need in a cluster, and what the user can get.
+    pub fn of(kubectl: &Kubectl) -> Priority {
+        let may_create = || kubectl.missing_rights(&["create priorityclasses"]).is_ok_and(|it| it.is_empty());
+        Priority::among(kubectl.items("priorityclasses").ok().as_deref(), may_create)
+    }
+
+    /// Chooses among the classes of a cluster, which are `None` if the user may not list them.
+    fn among(classes: Option<&[Value]>, may_create: impl Fn() -> bool) -> Priority {
+        let all = || classes.into_iter().flatten();
+        let value = |class: &Value| class["value"].as_i64().unwrap_or(0);
+        let is_polite = |class: &Value| class["preemptionPolicy"] == "Never";
+        let default = all().filter(|class| class["globalDefault"] == true).min_by_key(|class| value(class));
+        let usual = default.map_or(0, value);
+
+        // Pods that are older than a default class have the priority 0.
+        let has_victims = classes.is_none() || usual > 0 || all().any(|class| value(class) < usual);
+        if !has_victims || default.is_some_and(is_polite) {
+            return Priority::Default;
+        }
+        if may_create() {
+            return Priority::Own(usual.min(0));
+        }
+        let usable = all().filter(|class| is_polite(class) && value(class) <= usual);
+        usable
+            .max_by_key(|class| value(class))
+            .map_or(Priority::Missing, |class| Priority::Existing(name(class).to_owned()))
+    }
+
+    /// Returns the name of the class for the pods of a run, if they get one.
+    pub fn class<'p>(&'p self, run: &'p str) -> Option<&'p str> {
+        match self {
+            Priority::Own(_) => Some(run),
+            Priority::Existing(class) => Some(class),
+            Priority::Default | Priority::Missing => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn pods_get_a_class_only_if_some_pod_could_have_a_lower_priority() {
+        let (high, low) = (json!({"value": 1000}), json!({"value": -5}));
+        let polite = json!({"metadata": {"name": "batch"}, "value": -1, "preemptionPolicy": "Never"});
+        for (classes, with_right, without) in [
+            (vec![high.clone()], Priority::Default, Priority::Default),
+            (vec![high, low.clone()], Priority::Own(0), Priority::Missing),
+            (vec![json!({"value": 10, "globalDefault": true})], Priority::Own(0), Priority::Missing),
+            (
+                vec![low.clone(), json!({"value": -2, "globalDefault": true})],
+                Priority::Own(-2),
+                Priority::Missing,
+            ),
+            (vec![low.clone(), polite], Priority::Own(0), Priority::Existing("batch".to_owned())),
+            (
+                vec![low, json!({"globalDefault": true, "preemptionPolicy": "Never"})],
+                Priority::Default,
+                Priority::Default,
+            ),
+        ] {
+            assert_eq!(
+                [true, false].map(|may| Priority::among(Some(&classes), || may)),
+                [with_right, without],
+                "{classes:?}"
+            );
+        }
+        assert_eq!(Priority::among(None, || false), Priority::Missing);
+    }
+}

@@ -1,0 +1,159 @@
+//! Decides whether a claim gets a new volume. Kubernetes prefers any free volume of its StorageClass, even if that has a provisioner.
+
+use super::confinement::CLASS_ANNOTATION;
+use super::kubectl::Kubectl;
+use super::objects::{name, text};
+use serde_json::Value;
+
+/// What the user allows so that claims may bind volumes that exist already.
+pub const ALLOWANCE: &str = "prepared-volumes";
+
+/// The StorageClasses and the PersistentVolumes of a cluster.
+pub struct Storage {
+    classes: Vec<Value>,
+    volumes: Vec<Value>,
+}
+
+impl Storage {
+    /// Lists both.
+    ///
+    /// # Errors
+    /// Why a claim is not sure to get a new volume without these lists.
+    pub fn of(kubectl: &Kubectl) -> Result<Storage, String> {
+        let items = |kind| {
+            kubectl.items(kind).map_err(|error| format!("could bind a volume that exists already ({error})"))
+        };
+        Ok(Storage { classes: items("storageclasses")?, volumes: items("persistentvolumes")? })
+    }
+
+    /// Returns whether a claim without a class gets one.
+    pub fn has_default(&self) -> bool {
+        self.classes.iter().any(is_default)
+    }
+
+    /// Returns how a claim could get a volume that exists before it, in words that complete "it …"; `None` if it cannot.
+    pub fn danger(&self, claim: &Value) -> Option<String> {
+        self.classes_of(claim).into_iter().find_map(|class| {
+            let is_free = |volume: &&Value| {
+                text(&volume["spec"]["claimRef"]["name"]).is_empty()
+                    && class_name(volume).unwrap_or_default() == class
+            };
+            let free = self
+                .volumes
+                .iter()
+                .find(is_free)
+                .map(|it| format!("could bind the existing volume {}", name(it)));
+            let is_static =
+                self.class(class).is_some_and(|it| it["provisioner"] == "kubernetes.io/no-provisioner");
+
+            free.or_else(|| {
+                is_static.then(|| {
+                    format!(
+                        "can bind only a prepared volume, because the StorageClass {class} has no provisioner"
+                    )
+                })
+            })
+        })
+    }
+
+    /// Returns a warning if the volume of a claim would stay after the run.
+    pub fn retention(&self, claim: &Value) -> Option<String> {
+        let retains = |class: &&str| self.class(class).is_some_and(|it| it["reclaimPolicy"] == "Retain");
+        let class = self.classes_of(claim).into_iter().find(retains)?;
+        Some(format!(
+            "the StorageClass {class} has the policy Retain, so the volumes of the run stay until you delete them"
+        ))
+    }
+
+    /// Returns the names of the volumes that stay when a namespace is deleted.
+    pub fn retained(&self, namespace: &str) -> Vec<&str> {
+        let stays = |volume: &&Value| {
+            let spec = &volume["spec"];
+            spec["claimRef"]["namespace"] == namespace && spec["persistentVolumeReclaimPolicy"] == "Retain"
+        };
+        self.volumes.iter().filter(stays).map(name).collect()
+    }
+
+    fn class(&self, wanted: &str) -> Option<&Value> {
+        self.classes.iter().find(|class| name(class) == wanted)
+    }
+
+    /// Returns the classes that a claim may get. The empty name stands for none.
+    fn classes_of<'c>(&'c self, claim: &'c Value) -> Vec<&'c str> {
+        match class_name(claim) {
+            None if self.has_default() => self.classes.iter().filter(|it| is_default(it)).map(name).collect(),
+            named => vec![named.unwrap_or_default()],
+        }
+    }
+}
+
+fn class_name(object: &Value) -> Option<&str> {
+    object["metadata"]["annotations"][CLASS_ANNOTATION]
+        .as_str()
+        .or(object["spec"]["storageClassName"].as_str())
+}
+
+fn is_default(class: &Value) -> bool {
+    let keys =
+        ["storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class"];
+    keys.iter().any(|key| class["metadata"]["annotations"][key] == "true")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn of_class(class: Option<&str>) -> Value {
+        json!({"metadata": {"name": "orders"}, "spec": {"storageClassName": class}})
+    }
+
+    fn storage(volumes: Vec<Value>) -> Storage {
+        let default =
+            json!({"name": "fast", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}});
+        let classes = vec![
+            json!({"metadata": default, "provisioner": "disks.example"}),
+            json!({"metadata": {"name": "kept"}, "provisioner": "disks.example", "reclaimPolicy": "Retain"}),
+            json!({"metadata": {"name": "local"}, "provisioner": "kubernetes.io/no-provisioner"}),
+        ];
+        Storage { classes, volumes }
+    }
+
+    #[test]
+    fn a_claim_is_dangerous_if_a_free_volume_has_its_class() {
+        for (of_claim, of_volume, binds) in [
+            (None, Some("fast"), true),
+            (Some("fast"), Some("fast"), true),
+            (Some("manual"), Some("manual"), true),
+            (Some(""), None, true),
+            (None, None, false),
+            (Some("kept"), Some("fast"), false),
+        ] {
+            let danger = storage(vec![of_class(of_volume)]).danger(&of_class(of_claim));
+            assert_eq!(
+                danger.as_deref(),
+                binds.then_some("could bind the existing volume orders"),
+                "{of_claim:?}"
+            );
+        }
+
+        let annotated = json!({"metadata": {"annotations": {CLASS_ANNOTATION: "manual"}}});
+        assert!(storage(vec![of_class(Some("manual"))]).danger(&annotated).is_some());
+        assert!(
+            Storage { classes: Vec::new(), volumes: vec![of_class(None)] }.danger(&of_class(None)).is_some()
+        );
+        assert!(storage(Vec::new()).danger(&of_class(Some("local"))).unwrap().contains("no provisioner"));
+    }
+
+    #[test]
+    fn a_volume_of_another_claim_is_no_danger_and_one_that_stays_is_named() {
+        let mut bound = of_class(Some("kept"));
+        bound["spec"]["claimRef"] = json!({"namespace": "a", "name": "data"});
+        bound["spec"]["persistentVolumeReclaimPolicy"] = "Retain".into();
+
+        let (storage, claim) = (storage(vec![bound]), of_class(Some("kept")));
+        assert_eq!(storage.danger(&claim), None);
+        assert!(storage.retention(&claim).is_some() && storage.retention(&of_class(None)).is_none());
+        assert_eq!([storage.retained("a"), storage.retained("b")], [vec!["orders"], vec![]]);
+    }
+}
