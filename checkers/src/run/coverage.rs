@@ -73,11 +73,11 @@ struct Summary {
     nodes: BTreeSet<NodeId>,
     /// The nodes that exited unexpectedly and were not started again, with the kind of fault that must be repaired to
     /// start them.
-    exited: BTreeMap<NodeId, FaultKind>,
+    exited: BTreeMap<NodeId, Kind>,
     /// The nodes that a fault stopped and that were not started again.
     stopped: BTreeSet<NodeId>,
     /// The nodes that may exit because of an injected fault, with its kind: its repair starts them again.
-    may_exit: BTreeMap<NodeId, FaultKind>,
+    may_exit: BTreeMap<NodeId, Kind>,
 }
 
 impl Summary {
@@ -91,7 +91,7 @@ impl Summary {
                 Event::Injected { fault, result } => summary.injected(fault, result),
                 Event::Died { node, .. } => {
                     summary.nodes.insert(*node);
-                    let by = summary.may_exit.get(node).copied().unwrap_or(FaultKind::Kill);
+                    let by = summary.may_exit.get(node).cloned().unwrap_or(FaultKind::Kill.into());
                     summary.exited.insert(*node, by);
                 }
                 Event::Inject(fault) => summary.expect_exits(fault),
@@ -130,7 +130,7 @@ impl Summary {
     /// Records the nodes that may exit because of this fault.
     fn expect_exits(&mut self, fault: &Fault) {
         if let Some((_, nodes)) = expected_exits(fault) {
-            self.may_exit.extend(nodes.iter().map(|node| (*node, fault.kind())));
+            self.may_exit.extend(nodes.iter().map(|node| (*node, Kind::of(fault))));
         }
     }
 
@@ -162,11 +162,11 @@ impl Summary {
             }
         }
 
-        match fault {
-            Fault::Start { nodes } if made => self.exited.retain(|node, _| !nodes.contains(node)),
+        match (fault, Kind::repaired_by(fault)) {
+            (Fault::Start { nodes }, _) if made => self.exited.retain(|node, _| !nodes.contains(node)),
             // These repairs start every node that is down.
-            Fault::Repair { kind: FaultKind::Kill | FaultKind::Crash } if made => self.exited.clear(),
-            Fault::Repair { kind } if made => self.exited.retain(|_, by| by != kind),
+            (_, Some(Kind::Basic(FaultKind::Kill | FaultKind::Crash))) if made => self.exited.clear(),
+            (_, Some(kind)) if made => self.exited.retain(|_, by| *by != kind),
             _ => {}
         }
     }

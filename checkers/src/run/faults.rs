@@ -6,7 +6,9 @@
 //! it, and only for the nodes and links that this names.
 
 use history::internal::Kind;
-use history::{DiskFault, Event, Fault, FaultKind, History, Injection, Link, NodeId, Pressure, Time};
+use history::{
+    DiskFault, Event, Fault, FaultKind, FileCorruption, History, Injection, Link, NodeId, Pressure, Time,
+};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -116,11 +118,8 @@ pub(crate) enum ExitCause {
 pub(crate) fn expected_exits(fault: &Fault) -> Option<(ExitCause, &[NodeId])> {
     match fault {
         Fault::Sicken { nodes, illness } if illness.is_failure() => Some((ExitCause::FailingDisk, nodes)),
-        Fault::Damage { nodes, .. } if Kind::of(fault) == FaultKind::Damage => {
-            Some((ExitCause::CorruptedData, nodes))
-        }
         Fault::Press { nodes, pressure: Pressure::Memory { .. } } => Some((ExitCause::MemoryLimit, nodes)),
-        _ => None,
+        _ => fault.as_damage().map(|(nodes, _)| (ExitCause::CorruptedData, nodes)),
     }
 }
 
@@ -138,6 +137,11 @@ impl<'h> FaultSpan<'h> {
     /// Returns whether the fault was certainly injected.
     pub fn is_installed(&self) -> bool {
         matches!(self.result, Some((_, Injection::Installed(_))))
+    }
+
+    /// Returns whether the fault is damage that its repair never undoes.
+    pub(crate) fn is_rot(&self) -> bool {
+        matches!(self.fault.as_damage(), Some((_, FileCorruption::Rot { .. })))
     }
 
     /// Returns the nodes on which the fault was neither repaired nor replaced when the history ends.
@@ -185,7 +189,7 @@ impl<'h> FaultSpan<'h> {
             (_, Fault::Start { .. } | Fault::Members { .. }) => (stops_nodes(&kind), false),
             (_, Fault::Resume { .. }) => (kind == FaultKind::Pause, false),
             (_, Fault::Skew { .. } | Fault::Sicken { .. } | Fault::Press { .. } | Fault::Impair { .. }) => {
-                (kind == later.fault.kind(), false)
+                (kind == Kind::of(later.fault), false)
             }
             _ => (false, false),
         };

@@ -3,7 +3,7 @@
 //! A system that does not serve its clients can hardly show an anomaly to them, so a valid verdict would mean little.
 
 use crate::run::faults::{fault_requests, fault_spans};
-use history::{Event, FailReason, Fault, FileCorruption, History, Op, Outcome, Phase, Time, UnknownReason};
+use history::{Event, FailReason, History, Op, Outcome, Phase, Time, UnknownReason};
 use std::time::Duration;
 
 /// How long a system may take to recover after a fault.
@@ -23,8 +23,7 @@ pub(crate) fn unknown_reason(history: &History) -> Option<String> {
         .filter(|span| !span.is_skipped())
         .map(|span| {
             // A node that detects a corrupted log stays down for the rest of the run.
-            let is_rot = matches!(span.fault, Fault::Damage { damage: FileCorruption::Rot { .. }, .. });
-            let end = if is_rot { Time::NEVER } else { span.effects_end(history) + RECOVERY };
+            let end = if span.is_rot() { Time::NEVER } else { span.effects_end(history) + RECOVERY };
             (entries[span.requested_at].time, end)
         })
         .chain(in_progress(history))
@@ -72,7 +71,7 @@ pub(super) fn is_unanswered(outcome: &Outcome) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::{Call, Evidence, Injection, Key, NodeId, ProcessId, Reply};
+    use history::{Call, Evidence, Fault, FileCorruption, Injection, Key, NodeId, ProcessId, Reply};
 
     /// Thirty operations, one per second, of which `unanswered` time out. A node has this fault, if any, from second 0 to 20.
     fn run(unanswered: usize, fault: Option<Fault>) -> History {

@@ -1,6 +1,7 @@
 //! Lists every injected fault: nodes, start, end, result and evidence.
 
 use checkers::{FaultSpan, fault_spans};
+use history::internal::Kind;
 use history::{Event, FaultKind, History, Injection, NodeId, Time, TimedEvent};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -107,7 +108,7 @@ impl FaultAttempt {
             at,
             seen: entries[index].time,
             until: if span.is_skipped() { Some(at) } else { until },
-            kind: span.fault.kind(),
+            kind: Kind::of(span.fault).listed_as(),
             fault: span.fault.to_string(),
             victims: span.fault.victims(),
             moment,

@@ -1,5 +1,6 @@
 //! Counts operations and faults.
 
+use history::internal::Kind;
 use history::{Event, Fault, FaultKind, Injection, Outcome, Phase};
 use std::collections::BTreeMap;
 
@@ -46,22 +47,52 @@ impl Tally {
     }
 
     fn fault(&mut self, fault: &Fault, result: &Injection) {
-        let kind = fault.kind();
+        let kind = Kind::of(fault);
         if fault.is_repair() {
-            self.active_faults.remove(&kind);
-            return;
+            return self.set_active(&kind, None);
         }
-        let counts = self.faults.entry(kind).or_default();
-        match result {
-            Injection::Installed(_) => {
-                counts[0] += 1;
-                self.active_faults.insert(kind, fault.brief());
-            }
-            Injection::Skipped(_) => counts[1] += 1,
-            Injection::Doubtful(_) => {
-                counts[2] += 1;
-                self.active_faults.insert(kind, format!("{} (doubtful)", fault.brief()));
-            }
+
+        let (place, words) = match result {
+            Injection::Installed(_) => (0, Some(fault.brief())),
+            Injection::Skipped(_) => (1, None),
+            Injection::Doubtful(_) => (2, Some(format!("{} (doubtful)", fault.brief()))),
+        };
+        self.faults.entry(kind.listed_as()).or_default()[place] += 1;
+        if words.is_some() {
+            self.set_active(&kind, words);
         }
+    }
+
+    /// Replaces the words for the fault of a kind that is in force. Other kinds may share its entry, and their words begin with their names.
+    fn set_active(&mut self, kind: &Kind, words: Option<String>) {
+        let entry = kind.listed_as();
+        let shared = self.active_faults.remove(&entry).filter(|_| entry == FaultKind::Damage);
+        let is_other = |part: &&str| part.split([' ', ':']).next() != Some(kind.name());
+        let others = shared.iter().flat_map(|shared| shared.split("; ")).filter(is_other);
+
+        let all = Vec::from_iter(others.chain(words.as_deref()));
+        self.active_faults.extend((!all.is_empty()).then(|| (entry, all.join("; "))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Evidence, NodeId};
+
+    #[test]
+    fn a_repair_ends_only_the_faults_of_its_kind() {
+        let [backup, compact] = ["backup", "compact"].map(|name| Fault::own(name, vec![NodeId(1)]));
+        let mut tally = Tally::default();
+        let mut active_after = |fault: &Fault| {
+            tally.fault(fault, &Injection::Installed(Evidence(String::new())));
+            Vec::from_iter(tally.active_faults.values().cloned()).join("; ")
+        };
+
+        assert_eq!(active_after(&backup), "backup n1");
+        assert_eq!(active_after(&compact), "backup n1; compact n1");
+        assert_eq!(active_after(&Fault::Repair { kind: FaultKind::Damage }), "backup n1; compact n1");
+        assert_eq!(active_after(&backup.repair()), "compact n1");
+        assert_eq!(active_after(&compact.repair()), "");
     }
 }

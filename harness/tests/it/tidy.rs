@@ -1,5 +1,7 @@
 //! Rules for the whole repository that neither the compiler nor clippy enforces.
 
+mod packed_faults;
+
 use crate::test_program::ProgramResult;
 use serde::Deserialize;
 use std::collections::BTreeSet;

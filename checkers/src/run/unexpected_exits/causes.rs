@@ -9,7 +9,7 @@
 
 use crate::run::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
 use history::internal::Kind;
-use history::{Event, Fault, FaultKind, FileCorruption, History, NodeId, Pressure, Time};
+use history::{Event, Fault, FaultKind, History, NodeId, Pressure, Time};
 use std::time::Duration;
 
 /// The signal of `abort`, with which programs end after a fatal error.
@@ -147,14 +147,13 @@ impl<'h> Injections<'h> {
     /// them. Bit rot stays.
     fn is_restored(&self, damage: &FaultSpan<'h>, exit: &Exit<'_>) -> bool {
         let Some((reported, _)) = damage.result else { return false };
-        let is_rot = matches!(damage.fault, Fault::Damage { damage: FileCorruption::Rot { .. }, .. });
         let during_start = damage.requested_at..reported;
         let did_not_start =
             || self.exits.iter().any(|(at, node)| *node == exit.node && during_start.contains(at));
         let is_done = |repair: &FaultSpan<'h>| {
             repair.requested_at > reported && repair.is_installed() && is_reported_before(repair, exit.index)
         };
-        !is_rot && self.repair_of(damage, exit).is_some_and(is_done) && did_not_start()
+        !damage.is_rot() && self.repair_of(damage, exit).is_some_and(is_done) && did_not_start()
     }
 
     fn process(&self, exit: &Exit<'_>) -> Process {
@@ -221,15 +220,13 @@ impl<'h> Injections<'h> {
     fn repair_of(&self, fault: &FaultSpan<'h>, exit: &Exit<'_>) -> Option<&FaultSpan<'h>> {
         let before = self.before(exit);
         let later = &before[before.partition_point(|request| request.requested_at <= fault.requested_at)..];
-        later.iter().filter(|request| request.fault.kind() == fault.fault.kind()).find(
-            |request| match request.fault {
-                Fault::Repair { .. } => true,
-                Fault::Resume { nodes } | Fault::Sicken { nodes, .. } | Fault::Press { nodes, .. } => {
-                    nodes.contains(&exit.node)
-                }
-                _ => false,
-            },
-        )
+        let kind = Kind::of(fault.fault);
+        later.iter().filter(|request| Kind::of(request.fault) == kind).find(|request| match request.fault {
+            Fault::Resume { nodes } | Fault::Sicken { nodes, .. } | Fault::Press { nodes, .. } => {
+                nodes.contains(&exit.node)
+            }
+            other => Kind::repaired_by(other).is_some(),
+        })
     }
 
     /// Returns when the result of a request was reported; [`Time::NEVER`] if it was not.
@@ -248,21 +245,23 @@ fn stops(fault: &Fault, node: NodeId) -> bool {
         Fault::Kill { nodes } | Fault::Terminate { nodes } | Fault::Crash { nodes, .. } => {
             nodes.contains(&node)
         }
-        Fault::Damage { nodes, .. } => Kind::of(fault) == FaultKind::Damage && nodes.contains(&node),
-        _ => false,
+        _ => damages(fault, node),
     }
+}
+
+/// Returns whether a fault damages the files of a node, for which it kills the node and starts it again.
+fn damages(fault: &Fault, node: NodeId) -> bool {
+    fault.as_damage().is_some_and(|(nodes, _)| nodes.contains(&node))
 }
 
 /// Returns whether a fault or a repair may start a node that is down.
 fn may_start(fault: &Fault, node: NodeId) -> bool {
-    match fault {
-        Fault::Start { nodes } | Fault::Damage { nodes, .. } | Fault::Members { join: nodes, .. } => {
-            nodes.contains(&node)
-        }
-        Fault::Repair { kind } => {
+    match (fault, Kind::repaired_by(fault)) {
+        (Fault::Start { nodes } | Fault::Members { join: nodes, .. }, _) => nodes.contains(&node),
+        (_, Some(Kind::Basic(kind))) => {
             !matches!(kind, FaultKind::Partition | FaultKind::Packets | FaultKind::Pause | FaultKind::Clock)
         }
-        _ => false,
+        _ => damages(fault, node),
     }
 }
 
@@ -271,7 +270,7 @@ mod tests {
     use super::*;
     use crate::Verdict::{self, Invalid, Unknown, Valid};
     use crate::{Budget, Checker, UnexpectedExits};
-    use history::{DiskFault, Evidence, Injection, Phase};
+    use history::{DiskFault, Evidence, FileCorruption, Injection, Phase};
 
     const ABORT: &str = "signal: 6 (SIGABRT); last log line: assertion failed";
     const GIVES_UP: &str = "exit status: 1; last log line: cannot write";
@@ -396,6 +395,37 @@ mod tests {
             assert_eq!(Run::new().inject(&fault).after(0, ABORT), Invalid, "{fault}");
         }
         assert_eq!(Run::new().exit(ABORT).inject(&errors()).verdict(), Invalid);
+    }
+
+    #[test]
+    fn faults_that_are_stored_like_damage_change_no_verdict() {
+        let named = |name| {
+            let (kind, parameters) = (Kind::built_in(name), Default::default());
+            let open = history::internal::OpenFault { kind, variant: None, nodes: n1(), parameters };
+            Fault::from(history::internal::Fault::Open(open))
+        };
+        let kill = Fault::Kill { nodes: n1() };
+        let damaged = Run::new().inject(&flip()).inject(&flip().repair()).wait(60);
+        let restarted = Run::new().inject(&errors()).exit(GIVES_UP).inject(&errors().repair()).wait(60);
+        let killed = Run::new().inject(&errors()).inject(&kill);
+
+        for fault in
+            [named("connection"), named("request"), Fault::own("backup", n1()), Fault::own("damage", n1())]
+        {
+            for (run, verdict) in [(&damaged, Unknown), (&restarted, Invalid)] {
+                let (begun, done) = (run.clone().request(&fault), run.clone().inject(&fault));
+                let repairing = done.clone().request(&fault.repair());
+                assert_eq!(
+                    [run, &begun, &done, &repairing].map(|it| it.after(0, ABORT)),
+                    [verdict; 4],
+                    "{fault}"
+                );
+            }
+
+            // The node is down during this fault, so its next process has seen no errors of the disk.
+            let later = killed.clone().inject(&fault).inject(&errors().repair()).inject(&kill.repair());
+            assert_eq!(later.after(1, ABORT), Invalid, "{fault}");
+        }
     }
 
     #[test]

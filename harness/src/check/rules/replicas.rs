@@ -6,8 +6,7 @@ use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
 use cluster::{Cluster, HarnessError};
-use history::internal::Kind;
-use history::{Event, FaultKind, History, NodeId};
+use history::{Event, History, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -86,7 +85,7 @@ impl ReplicaCheck {
 
         // A node may refuse to work with damaged files.
         let damaged = |event: &Event| match event {
-            Event::Inject(fault) if Kind::of(fault) == FaultKind::Damage => fault.victims(),
+            Event::Inject(fault) if fault.as_damage().is_some() => fault.victims(),
             _ => Vec::new(),
         };
         let damaged = BTreeSet::from_iter(history.entries().iter().flat_map(|entry| damaged(&entry.event)));

@@ -2,11 +2,14 @@
 //!
 //! [`Fault`] cannot get another variant, for the reason that [`super::own`] gives. So such a fault is packed into the file name of a
 //! [`FileCorruption`], after a zero byte, which no file name contains. Its kind is then
-//! [`FaultKind::Damage`](crate::FaultKind::Damage), and [`Fault::as_own`] returns its name. Files have it as text:
+//! [`FaultKind::Damage`], and [`Fault::as_own`] returns its name. Files have it as text:
 //! `{"own": {"name": …, "nodes": […]}}` if it is the user's, and otherwise the same with the key `named`.
+//!
+//! Readers of histories must not see this packing. They use [`Fault::as_damage`], [`Kind::of`] and [`Kind::repaired_by`] instead of the
+//! patterns `Fault::Damage` and `Fault::Repair` and the method [`Fault::kind`], and a test of the sources enforces that.
 
 use crate::internal::{self, Kind, OpenFault};
-use crate::{Fault, FileCorruption, NodeId};
+use crate::{Fault, FaultKind, FileCorruption, NodeId};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json};
@@ -122,6 +125,11 @@ impl Kind {
         let is_packed_repair = Packed::in_fault(fault).is_some_and(|(packed, _)| packed.is_repair);
         (is_packed_repair || matches!(fault, Fault::Repair { .. })).then(|| Kind::of(fault))
     }
+
+    /// Returns the kind under which released types and files list this one. All that [`FaultKind`] lacks share that of damage.
+    pub fn listed_as(&self) -> FaultKind {
+        self.basic().unwrap_or(FaultKind::Damage)
+    }
 }
 
 impl FileCorruption {
@@ -152,6 +160,13 @@ impl Fault {
     pub fn as_own(&self) -> Option<OwnFault<'_>> {
         let (packed, nodes) = Packed::in_fault(self)?;
         Some(OwnFault { name: packed.name, nodes, repair: packed.is_repair })
+    }
+
+    /// Returns the nodes and the corruption if this fault really damages files; `None` for all others, also for those that are packed.
+    #[doc(hidden)]
+    pub fn as_damage(&self) -> Option<(&[NodeId], &FileCorruption)> {
+        let Fault::Damage { nodes, damage } = self else { return None };
+        Packed::of(damage).is_none().then_some((nodes, damage))
     }
 
     /// Returns the repair of all faults like this one.
@@ -259,6 +274,7 @@ mod tests {
             (damage, "damage n2: a bit flipped", r#"{"damage":{"nodes":[2],"damage":{"flip_bit":{}}}}"#),
         ] {
             assert_eq!((&*fault.to_string(), fault.is_repair()), (shown, shown.starts_with("repair")));
+            assert_eq!(fault.as_damage().is_some(), shown.starts_with("damage"), "{shown}");
 
             let unpacked = internal::Fault::from(fault.clone());
             assert_eq!((unpacked.kind(), unpacked.to_string()), (Kind::of(&fault), shown.to_owned()));

@@ -1,0 +1,131 @@
+//! No reader of histories sees how newer faults are packed into `Fault::Damage`.
+//!
+//! A pattern `Fault::Damage` also matches a reset of connections, a pattern `Fault::Repair` misses its repair, and `Fault::kind`
+//! calls both damage. Readers use `Fault::as_damage`, `Kind::repaired_by` and `Kind::of` instead.
+
+use super::{read, root, sources};
+use proc_macro2::Span;
+use syn::parse::ParseStream;
+use syn::punctuated::Punctuated;
+use syn::spanned::Spanned;
+use syn::visit::{self, Visit};
+
+/// The folders whose code reads histories. The nemesis and the targets make faults, and unpack them first.
+const READERS: [&str; 4] = ["checkers/src", "workloads/src", "harness/src", "history/src/formats"];
+
+/// Those of them in which every fault has the released type. Elsewhere, `fault.kind()` may be the method of the internal one.
+const RELEASED_ONLY: [&str; 4] =
+    ["checkers/src", "harness/src/check", "harness/src/report", "history/src/formats"];
+
+#[test]
+fn no_reader_of_histories_sees_packed_faults() {
+    let (mut found, mut files) = (Vec::new(), 0);
+    for path in sources() {
+        let name = path.strip_prefix(root()).unwrap();
+        let is_in = |folders: [&str; 4]| folders.iter().any(|folder| name.starts_with(folder));
+        if is_in(READERS) && !name.with_extension("").iter().any(|part| part == "tests") {
+            files += 1;
+            let places = violations(&read(&path), is_in(RELEASED_ONLY));
+            found.extend(places.iter().map(|place| format!("{}:{place}", name.display())));
+        }
+    }
+    assert!(files >= 100, "only {files} files were found: the test looks at the wrong place");
+    assert!(found.is_empty(), "{}", found.join("\n"));
+}
+
+#[test]
+fn a_look_at_the_packing_is_found_however_it_is_written() {
+    for (code, count) in [
+        ("match f { Fault::Start { nodes } | Fault::Damage { nodes, .. } => 1 }", 1),
+        ("let history::Fault::Damage { .. } = f else { return };", 1),
+        ("if let Some(Damage { .. } | Repair { .. }) = f {}", 2),
+        ("matches!(f, Fault::Repair { kind } if kind == k)", 1),
+        ("assert!(matches!(span.fault, Fault::Damage { .. }), \"why\")", 1),
+        ("span.fault.kind() == fault.kind()", 2),
+        ("all.map(Fault::kind)", 1),
+        ("inject(Fault::Repair { kind }); call.kind(); Kind::of(fault)", 0),
+        ("matches!(f, Fault::Basic(Damage { .. }) | Fault::Repair(_))", 0),
+        ("#[cfg(test)] mod tests { fn f() { fault.kind(); } }", 0),
+    ] {
+        assert_eq!(violations(&format!("fn f() {{ {code} }}"), true).len(), count, "{code}");
+    }
+}
+
+/// Returns the line and the remedy of each place that sees the packing.
+fn violations(source: &str, is_released_only: bool) -> Vec<String> {
+    let mut visitor = PackingVisitor { is_released_only, found: Vec::new() };
+    visitor.visit_file(&syn::parse_file(source).expect("it compiles"));
+    visitor.found
+}
+
+struct PackingVisitor {
+    is_released_only: bool,
+    found: Vec<String>,
+}
+
+impl PackingVisitor {
+    fn report(&mut self, place: Span, remedy: &str) {
+        self.found.push(format!("{}: this sees how faults are packed; use {remedy}", place.start().line));
+    }
+}
+
+fn ends_with(path: &syn::Path, names: &[&str]) -> bool {
+    let last = path.segments.iter().rev().map(|segment| segment.ident.to_string()).take(names.len());
+    last.eq(names.iter().rev().copied())
+}
+
+/// Parses the arguments of `matches!`, and returns its pattern.
+fn pattern_of_matches(input: ParseStream<'_>) -> syn::Result<syn::Pat> {
+    input.parse::<syn::Expr>()?;
+    input.parse::<syn::Token![,]>()?;
+    let pattern = syn::Pat::parse_multi_with_leading_vert(input)?;
+    input.parse::<proc_macro2::TokenStream>().map(|_| pattern)
+}
+
+impl Visit<'_> for PackingVisitor {
+    fn visit_item_mod(&mut self, item: &syn::ItemMod) {
+        if item.ident != "tests" {
+            visit::visit_item_mod(self, item);
+        }
+    }
+
+    fn visit_pat_tuple_struct(&mut self, pattern: &syn::PatTupleStruct) {
+        // What the internal type has in this variant is not packed.
+        if !ends_with(&pattern.path, &["Fault", "Basic"]) {
+            visit::visit_pat_tuple_struct(self, pattern);
+        }
+    }
+
+    fn visit_pat_struct(&mut self, pattern: &syn::PatStruct) {
+        for (variant, remedy) in [("Damage", "Fault::as_damage"), ("Repair", "Kind::repaired_by")] {
+            if ends_with(&pattern.path, &[variant]) {
+                self.report(pattern.span(), remedy);
+            }
+        }
+        visit::visit_pat_struct(self, pattern);
+    }
+
+    fn visit_expr_method_call(&mut self, call: &syn::ExprMethodCall) {
+        let is_of_fault = || call.receiver.span().source_text().is_some_and(|text| text.ends_with("fault"));
+        if self.is_released_only && call.method == "kind" && is_of_fault() {
+            self.report(call.span(), "Kind::of");
+        }
+        visit::visit_expr_method_call(self, call);
+    }
+
+    fn visit_path(&mut self, path: &syn::Path) {
+        if self.is_released_only && ends_with(path, &["Fault", "kind"]) {
+            self.report(path.span(), "Kind::of");
+        }
+    }
+
+    fn visit_macro(&mut self, call: &syn::Macro) {
+        if ends_with(&call.path, &["matches"]) {
+            self.visit_pat(&call.parse_body_with(pattern_of_matches).expect("it compiles"));
+        } else if let Ok(arguments) =
+            call.parse_body_with(Punctuated::<syn::Expr, syn::Token![,]>::parse_terminated)
+        {
+            arguments.iter().for_each(|argument| self.visit_expr(argument));
+        }
+    }
+}
