@@ -106,29 +106,48 @@ impl CompactReads {
             places[number] = place;
             all[number / 64] |= 1 << (number % 64);
         }
-        let mut open: Bits = (0..).zip(all).collect();
+
         // The last completion of each read and those after it: no later read counts for an element that was added after that.
         let mut ends: Vec<usize> = order.iter().map(|read| read.completed).collect();
         (1..ends.len()).rev().for_each(|at| ends[at - 1] = ends[at - 1].max(ends[at]));
+
+        // Decides the `matching` elements of a word by a read, and returns those that need no further read.
         let mut found = vec![None; wanted.len()];
-        for (read, end) in order.iter().zip(ends) {
-            let mut words = read.bits.iter().peekable();
-            open.retain_mut(|(index, open)| {
-                while words.next_if(|(other, _)| other < index).is_some() {}
-                let word = words.next_if(|(other, _)| other == index).map_or(0, |(_, word)| *word);
-                let mut matching = *open & if contains { word } else { !word };
-                while matching != 0 {
-                    let bit = matching.trailing_zeros() as usize;
-                    matching &= matching - 1;
-                    let place = places[*index as usize * 64 + bit];
-                    let (_, since) = wanted[place];
-                    if read.completed > since || end <= since {
-                        found[place] = Some(*read).filter(|read| read.completed > since);
-                        *open &= !(1 << bit);
-                    }
+        let mut decide = |(read, end): (&'r CompactRead, usize), index: u32, mut matching: u64| {
+            let mut decided = 0u64;
+            while matching != 0 {
+                let bit = matching.trailing_zeros() as usize;
+                matching &= matching - 1;
+                let place = places[index as usize * 64 + bit];
+                let (_, since) = wanted[place];
+                if read.completed > since || end <= since {
+                    found[place] = Some(read).filter(|read| read.completed > since);
+                    decided |= 1 << bit;
                 }
-                *open != 0
-            });
+            }
+            decided
+        };
+
+        let reads = order.iter().copied().zip(ends);
+        if contains {
+            // Lost elements stay open to the end, so only the words of each read are visited.
+            for (read, end) in reads {
+                for (index, word) in &read.bits {
+                    let open = &mut all[*index as usize];
+                    *open &= !decide((read, end), *index, *open & word);
+                }
+            }
+        } else {
+            let mut open: Bits = (0..).zip(all).collect();
+            for (read, end) in reads {
+                let mut words = read.bits.iter().peekable();
+                open.retain_mut(|(index, open)| {
+                    while words.next_if(|(other, _)| other < index).is_some() {}
+                    let word = words.next_if(|(other, _)| other == index).map_or(0, |(_, word)| *word);
+                    *open &= !decide((read, end), *index, *open & !word);
+                    *open != 0
+                });
+            }
         }
         found
     }
