@@ -1,5 +1,6 @@
 //! The traits for checkers, and functions that run several of them.
 
+pub(crate) mod early_end;
 pub(crate) mod old_methods;
 
 use crate::{Budget, Report, Verdict};
@@ -32,7 +33,8 @@ pub trait Checker: Send + Sync {
     }
 
     /// Returns whether an anomaly of this name, such as `lost element`, remains a violation whatever events follow; false
-    /// if a later event may explain it. Only used if [`Checker::supports_online`] returns true.
+    /// if a later event may explain it. Only used if [`Checker::supports_online`] returns true. In a run that ended
+    /// early, [`check_all`] reports the other anomalies as unknown.
     fn is_final(&self, _anomaly: &str) -> bool {
         true
     }
@@ -171,10 +173,12 @@ impl OnlineChecker for SelectiveChecker<'_> {
 
 /// Runs one checker after the other on the history, and returns their reports in the same order. All share the deadline
 /// of `budget`, but each may use all of its memory. If a checker panics, its report is `unknown` and contains the panic
-/// message.
+/// message. If the history is that of a run that ended early, anomalies that its rest might have cleared make a report `unknown`.
 pub fn check_all(checkers: &[&dyn Checker], history: &History, budget: &Budget) -> Vec<Report> {
+    let is_early = early_end::ended_early(history);
     let one = |checker: &&dyn Checker| {
-        catch_panic(*checker, || checker.check(history, budget)).unwrap_or_else(|report| report)
+        let report = catch_panic(*checker, || checker.check(history, budget)).unwrap_or_else(|report| report);
+        if is_early { early_end::proven(*checker, report) } else { report }
     };
     checkers.iter().map(one).collect()
 }

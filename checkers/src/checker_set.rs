@@ -1,6 +1,7 @@
 //! Runs several checkers on one history that is read event by event.
 
 use crate::checker::catch_panic;
+use crate::checker::early_end::{self, Ending};
 use crate::checker::old_methods;
 use crate::{Budget, Checker, OnlineChecker, Report};
 use history::{Call, Event, History, IdInfo, MopResult, Outcome, Reply, TimedEvent};
@@ -12,6 +13,7 @@ pub struct CheckerSet<'c> {
     whole: Option<SharedHistory>,
     /// The number of bytes that the shared copy may take.
     limit: usize,
+    ending: Ending,
 }
 
 /// A checker of the set, with its state.
@@ -46,7 +48,7 @@ impl<'c> CheckerSet<'c> {
         let needs_copy = members.iter().any(|member| member.online.is_none());
         let whole =
             needs_copy.then(|| SharedHistory { history: History::new(), bytes: 0, incomplete_reason: None });
-        CheckerSet { members, whole, limit: bytes / 3 * 2 }
+        CheckerSet { members, whole, limit: bytes / 3 * 2, ending: Ending::default() }
     }
 
     /// Reserves memory for the copy of the history, if the number of its events is known in advance.
@@ -58,6 +60,7 @@ impl<'c> CheckerSet<'c> {
 
     /// Passes the next event to all checkers. `index` is its position in the history, from 0.
     pub fn observe(&mut self, index: usize, entry: TimedEvent) {
+        self.ending.observe(&entry.event);
         let is_operation =
             matches!(entry.event, Event::Invoke { .. } | Event::Stamped { .. } | Event::Complete { .. });
         for member in self.members.iter_mut().filter(|member| member.failed.is_none()) {
@@ -88,7 +91,11 @@ impl<'c> CheckerSet<'c> {
         // The checkers cannot use the memory that the history takes.
         let kept = whole.as_ref().map_or(0, |whole| whole.bytes);
         let budget = Budget { bytes: budget.bytes.saturating_sub(kept), ..*budget };
-        let reports = self.members.into_iter().map(|member| member.check(whole.as_ref(), &budget)).collect();
+        let report = |member: Member<'_>| {
+            let (checker, report) = (member.checker, member.check(whole.as_ref(), &budget));
+            if self.ending.is_early() { early_end::proven(checker, report) } else { report }
+        };
+        let reports = self.members.into_iter().map(report).collect();
         (reports, whole.filter(|whole| whole.incomplete_reason.is_none()).map(|whole| whole.history))
     }
 }

@@ -15,10 +15,11 @@
 //! If a node acknowledged a change and is not read in the end, that change may be missing elsewhere: then nothing is
 //! reported as lost.
 
+use crate::checker::early_end::ended_early;
 use crate::explanation::hints;
 use crate::run::faults::settled;
 use crate::{Anomaly, Budget, Checker, Report};
-use history::{Call, History, Key, NodeId, Op, Outcome, Phase, Reply, Time, Value};
+use history::{Call, History, Key, NodeId, Op, Outcome, Reply, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -79,8 +80,7 @@ impl Checker for Converged {
 
     fn check(&self, history: &History, _: &Budget) -> Report {
         // The histories of other tools have no phases. A run that was interrupted before its final phase has not settled.
-        let is_interrupted = history.began(Phase::Main).is_some() && history.began(Phase::Done).is_none();
-        let otherwise = if is_interrupted { Time::NEVER } else { Time::ZERO + self.grace };
+        let otherwise = if ended_early(history) { Time::NEVER } else { Time::ZERO + self.grace };
         let settled_at = settled(history, self.grace).unwrap_or(otherwise);
 
         let (mut anomalies, mut unknown_reasons, mut agreed, mut read_count) = (Vec::new(), Vec::new(), 0, 0);
@@ -329,6 +329,7 @@ mod tests {
     use super::*;
     use crate::Verdict;
     use crate::testing::script::script;
+    use history::Phase;
 
     fn checked(text: &str, grace: Duration) -> (Verdict, String) {
         let report = Converged { grace }.check(&script(text), &Budget::default());

@@ -22,6 +22,8 @@ use history::{Call, CallKind, Event, Fault, FaultKind, History, Injection, NodeI
 use std::collections::{BTreeMap, BTreeSet};
 
 #[doc(hidden)]
+pub use crate::checker::early_end::{ended_early, withhold};
+#[doc(hidden)]
 pub use crate::run::few_successes::{OutcomeCount, hardly_succeeded};
 
 /// How many calls must succeed in the main phase, in which clients operate while faults are injected. With fewer,

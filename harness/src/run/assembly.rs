@@ -15,10 +15,11 @@ use crate::check::rules::progress::ProgressChecks;
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults};
-use crate::spec::rules::{Check, Rules};
+use crate::spec::rules::{Check, Method, Rules};
 use crate::spec::{Faults, Operations, TestSpec, passwords, programs, scenario, setup, swarm};
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
+use checkers::coverage::{ended_early, withhold};
 use checkers::{Budget, Report, Verdict};
 use cluster::internal::FaultSupport;
 use cluster::{Cluster, HarnessError};
@@ -157,7 +158,12 @@ impl Assembly {
         let rules = Rules::of_system(&system).unwrap_or_default();
         let own = rules.workload(workload.name).map(|(_, own)| own.names());
         let mut checks = rules.checks_of(&spec, workload.name);
-        checks.retain(|check| test.only_check.as_ref().is_none_or(|name| *name == check.name));
+        if let Some(name) = &test.only_check {
+            // A suite may be what gives the nodes the work that the check looks for.
+            let needs_load =
+                checks.iter().any(|it| it.name == *name && matches!(it.method, Method::Progress(..)));
+            checks.retain(|it| it.name == *name || needs_load && matches!(it.method, Method::Suite { .. }));
+        }
         let operations =
             own.or_else(|| (workload.name == NONE).then(Vec::new)).filter(|_| test.workload.is_none());
         let application = ApplicationFacts { operations, ..application_facts(&system, nodes, &checks)? };
@@ -276,7 +282,9 @@ impl Assembly {
         if let Some(observer) = observer {
             run = run.observed_by(observer);
         }
-        let run = run.balanced(self.system.application().balance).following(jobs, by_hand).awaiting(progress);
+        let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
+        let run =
+            run.awaiting(progress.map(|checks| checks.with_given_operations(spec.operations.is_some())));
         let run = run.patient(spec.late_answers.unwrap_or_default(), faults.order);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
 
@@ -338,7 +346,9 @@ impl Assembly {
     /// what [`Cluster::count_messages`] returned.
     pub fn check_limits(&self, history: &History, messages: Option<u64>) -> Option<Report> {
         let options = maelstrom_programs::options(programs::definition(&self.system)?).ok()?;
-        Some(limits::report(&options.limits, history, messages?))
+        let report = limits::report(&options.limits, history, messages?);
+        // The limits are for the figures of a whole run.
+        Some(if ended_early(history) { withhold(report, |_| true) } else { report })
     }
 
     /// Runs and checks the test in memory.

@@ -332,19 +332,25 @@ impl<'r, W: Write> Run<'r, W> {
         executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
         self.cluster.await_messages(Vec::new());
 
-        let progress = self.progress.take().filter(|_| self.config.healing && self.goes_on(Phase::Main));
-        progress.map_or(Ok(()), |progress| self.await_progress(progress))
+        if self.progress.is_some() && self.config.healing && self.goes_on(Phase::Main) {
+            self.await_progress()?;
+        }
+        self.progress = None;
+        Ok(())
     }
 
     /// Repairs all faults, and lets the clients go on until each node has shown its work or its time is over.
-    fn await_progress(&mut self, progress: &mut ProgressChecks) -> Result<(), HarnessError> {
+    fn await_progress(&mut self) -> Result<(), HarnessError> {
         self.injected.clone().into_iter().try_for_each(|kind| self.inject_fault(Fault::Repair(kind)))?;
         self.execute_actions()?;
 
         let limit = self.cluster.now() + self.config.heal * SLOWEST_INJECTION;
         while self.goes_on(Phase::Main) {
             let now = self.cluster.now();
-            let goes_on = if self.injecting > 0 { now < limit } else { progress.is_waiting(now) };
+            let goes_on = match self.injecting {
+                0 => self.progress.as_mut().is_some_and(|progress| progress.is_waiting(now)),
+                _ => now < limit,
+            };
             if !goes_on {
                 break;
             }
@@ -491,6 +497,9 @@ impl<'r, W: Write> Run<'r, W> {
         }
         if let Some(pace) = self.pace.as_ref().filter(|_| executor.next_due() <= now) {
             pace.hold(executor, now, self.is_leaderless());
+        }
+        if self.unrepaired.is_empty() && self.injecting == 0 {
+            self.progress.iter_mut().for_each(|progress| progress.watch(now));
         }
         self.hold_for_progress(executor, now);
 
@@ -723,6 +732,9 @@ impl<'r, W: Write> Run<'r, W> {
         let late = self.late.complete(process);
         let is_late = late.is_some();
         let name = late.map_or_else(|| self.free_worker(process, &outcome), Ok)?;
+        if let Some(progress) = self.progress.as_mut().filter(|_| outcome.is_ok()) {
+            progress.record_success(&name);
+        }
         self.outcomes.entry(name).or_default().count(&outcome);
         let event = Event::Complete { process, outcome };
         if !is_late {

@@ -1,5 +1,8 @@
 //! A sound system is valid whatever became of single faults, and the verdict says which faults it holds for.
 
+mod early_ends;
+mod rules;
+
 use crate::test_program::{ProgramResult, json_file, latest_digest, run};
 use std::fs;
 use std::path::Path;

@@ -62,6 +62,12 @@ impl Operation {
 }
 
 impl OwnWorkload {
+    /// Returns whether it names operations that read the state after all repairs.
+    #[doc(hidden)]
+    pub fn has_final_operations(&self) -> bool {
+        !self.finale.is_empty()
+    }
+
     /// Checks that each operation can be generated.
     ///
     /// # Errors

@@ -4,6 +4,7 @@
 //! and once more after all repairs. A check for `eventually` need not hold at first, but what it prints then is no violation later.
 
 use super::answers::{self, Answer};
+use super::load::SuiteRuns;
 use super::look::{Look, is_usual, look};
 use super::progress::ProgressChecks;
 use super::replicas::ReplicaCheck;
@@ -79,6 +80,8 @@ struct Watch {
     abort: Arc<AtomicBool>,
     violated: Arc<AtomicBool>,
     jobs: Arc<AtomicUsize>,
+    /// Counts its runs if it is a suite, which gives the nodes work.
+    runs: Option<Arc<SuiteRuns>>,
 }
 
 impl LiveChecks {
@@ -123,6 +126,7 @@ impl LiveChecks {
                 abort: Arc::clone(&all.abort),
                 violated: Arc::clone(violated),
                 jobs: all.jobs(),
+                runs: matches!(check.method, Method::Suite { .. }).then(|| all.progress.add_suite()),
             };
             let ((repaired, is_repaired), (report, results)) = (mpsc::channel(), mpsc::channel());
             cluster.spawn_beside_clients(Box::new(move || watch.run(&is_repaired, &report)));
@@ -363,6 +367,7 @@ impl Watch {
         let run = || look(&self.check, &self.variables, history, &self.abort);
         let is_suite = matches!(self.check.method, Method::Suite { .. });
 
+        self.runs.iter().for_each(|runs| runs.begin());
         let begin = time(Instant::now());
         let (look, answer) = match &self.pods {
             Some(pods) if is_suite => answers::of_pods(pods, run),
@@ -370,6 +375,7 @@ impl Watch {
             _ => (run(), Answer::Unobserved),
         };
         let end = time(Instant::now());
+        self.runs.iter().for_each(|runs| runs.end(look == Look::Holds));
 
         (looks.violation, looks.error, looks.is_hollow) = (None, None, matches!(look, Look::Hollow(_)));
         match look {

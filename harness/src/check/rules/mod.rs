@@ -8,6 +8,7 @@ mod failed_start;
 mod finding;
 mod hidden_failures;
 pub mod live;
+mod load;
 mod look;
 mod model;
 mod operations;
@@ -20,8 +21,9 @@ pub use look::environment;
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::extra_input;
-use crate::spec::rules::{Check, Method, placeholders};
+use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
+use checkers::coverage::ended_early;
 use checkers::{Anomaly, Budget, Checker, LogPattern, OwnFaultCoverage, Report, Verdict};
 use cluster::HarnessError;
 use history::History;
@@ -29,7 +31,8 @@ use history::naming::with_nodes;
 use look::Look;
 use serde::Deserialize;
 use std::fs;
-use std::sync::atomic::AtomicBool;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use systems::internal::Description;
 
 const WITHOUT_FAULTS: &str = " (without any fault: make sure that the check itself is right)";
@@ -85,7 +88,10 @@ pub fn conclude(
 ) -> Vec<Report> {
     let names: Vec<String> = checks.iter().map(|check| check.name.clone()).collect();
     let variables = placeholders(definition, 0).in_run(&std::path::absolute(&run.path).unwrap_or_default());
-    let nothing = History::new();
+    let (nothing, never) = (History::new(), AtomicBool::new(false));
+    // The signal that has ended a run does not end its check, too.
+    let stop = if ended_early(history) && stop.load(Ordering::Relaxed) { &never } else { stop };
+
     let report = |(check, stored): (&Check, Report)| match &check.method {
         _ if check.is_live() => Ok(stored),
         Method::Progress(..) | Method::Replicas(_) => Ok(stored),
@@ -99,6 +105,9 @@ pub fn conclude(
         Method::Model { operations, ignore, partition_by } => {
             let part = model::Selection { operations, ignore, partition_by: partition_by.as_deref() };
             Ok(renamed(model::check(check, &variables, &part, history, budget)?, &check.name))
+        }
+        Method::Output(..) if ended_early(history) && may_need_end(check, definition, history) => {
+            Err("the run ended early, and the command may expect its final state".to_owned())
         }
         Method::Output(..) | Method::Suite { .. } => {
             let look = |history| {
@@ -136,6 +145,24 @@ pub fn conclude(
         report
     });
     with_nodes(&definition.application().roles.names(), || reports.collect())
+}
+
+/// Returns whether a command may rely on the end of a run: on final reads, on repairs, or on files that the nodes were still writing.
+/// Otherwise it gets only what a run with a shorter time limit could have given it.
+fn may_need_end(check: &Check, definition: &Description, history: &History) -> bool {
+    let words = |run: &str| {
+        let variables = placeholders(definition, 0).in_run(Path::new(run));
+        variables.render_check(&check.command, Some(Path::new("history")))
+    };
+    let command = check.command.concat();
+    let reads_only_operations =
+        command.contains("history") && !command.contains("faults") && words("/a") == words("/b");
+
+    // All of Tribunal's own workloads have final reads.
+    let workloads = Rules::of(definition).unwrap_or_default().workloads;
+    let has_final_reads = history.ops().any(|op| !op.call.is_own())
+        || workloads.iter().any(|(name, workload)| check.applies_to(name) && workload.has_final_operations());
+    has_final_reads || !reads_only_operations
 }
 
 /// Returns the reports that only some runs have: whether the faults of the definition took effect, and whether faults left a

@@ -2,27 +2,45 @@
 //!
 //! A worker that lives but takes no jobs breaks no rule about data as long as another one does its work.
 
+use super::load::{Load, LoadMeter, Silence, SuiteRuns};
 use super::{finding, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
+use history::internal::CallName;
 use history::{History, NodeId, Time};
 use regex::bytes::{Regex, RegexBuilder};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// So many operations must have succeeded for each node before one that has done none is accused.
-const OPERATIONS_PER_NODE: usize = 10;
+/// How many times `within` a wait may last, if more load can still show that a node had work to do.
+const PATIENCE: u32 = 4;
+/// The pause between two readings of the logs while given operations are sent.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// All such checks of a run.
 #[derive(Default)]
 pub struct ProgressChecks {
     rules: Vec<(Check, Regex, Vec<Log>)>,
-    /// Whether a test suite keeps the system busy, whose requests are not in the history.
-    has_suite: bool,
-    /// When the last repair was complete, and when the logs were last read.
-    quiet: Option<(Time, Time)>,
+    load: LoadMeter,
+    /// Whether the operations are given, so that none is left for a wait after the time limit.
+    has_given_operations: bool,
+    has_had_fault: bool,
+    /// The wait since the last fault, if it has begun.
+    wait: Option<Wait>,
+}
+
+/// A time without faults, in which each node must show its work.
+struct Wait {
+    begin: Time,
+    /// The load at its beginning.
+    load: Load,
+    /// When the logs were last read.
+    end: Time,
+    /// Whether each node has already worked in an earlier wait since the last fault.
+    is_repeated: bool,
 }
 
 /// The log of one node.
@@ -31,9 +49,21 @@ struct Log {
     path: PathBuf,
     /// How much of it was read.
     offset: u64,
-    /// The number of its matching lines before the last repair was complete, and since.
-    before: u64,
-    since: u64,
+    /// The number of its matching lines, and the load when the last of them was found.
+    lines: u64,
+    load: Load,
+    state: State,
+}
+
+/// What a node has shown in a wait.
+#[derive(PartialEq)]
+enum State {
+    Waiting,
+    Worked,
+    /// It has logged no work, but may have had none, for this reason.
+    Idle(String),
+    /// It has logged no work under this load, which is in words.
+    Stuck(String),
 }
 
 impl Log {
@@ -52,6 +82,15 @@ impl Log {
         }
         count
     }
+
+    /// Reads the new lines, which are due to this load. Returns whether one matches.
+    fn update(&mut self, pattern: &Regex, load: &Load) -> bool {
+        let count = self.read(pattern);
+        if count > 0 {
+            (self.lines, self.load) = (self.lines + count, load.clone());
+        }
+        count > 0
+    }
 }
 
 impl ProgressChecks {
@@ -59,7 +98,7 @@ impl ProgressChecks {
     pub fn new(checks: &[Check], run: &Path) -> ProgressChecks {
         let log = |node: &NodeId| {
             let path = run.join("nodes").join(node.to_string()).join("node.log");
-            Log { node: *node, path, offset: 0, before: 0, since: 0 }
+            Log { node: *node, path, offset: 0, lines: 0, load: Load::default(), state: State::Waiting }
         };
         let rule = |check: &Check| {
             let Method::Progress(pattern, nodes) = &check.method else { return None };
@@ -67,46 +106,105 @@ impl ProgressChecks {
             let pattern = RegexBuilder::new(pattern).unicode(false).build().ok()?;
             Some((check.clone(), pattern, nodes.iter().map(log).collect()))
         };
-        let has_suite = checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
-        ProgressChecks { rules: checks.iter().filter_map(rule).collect(), has_suite, quiet: None }
+        ProgressChecks { rules: checks.iter().filter_map(rule).collect(), ..ProgressChecks::default() }
+    }
+
+    /// Sets whether the operations of the run are given, as in a replay or a shrunk run.
+    pub fn with_given_operations(&mut self, are_given: bool) -> &mut ProgressChecks {
+        self.has_given_operations = are_given;
+        self
+    }
+
+    /// Returns the counter for the runs of one more suite.
+    pub(super) fn add_suite(&mut self) -> Arc<SuiteRuns> {
+        let runs = Arc::default();
+        self.load.suites.push(Arc::clone(&runs));
+        runs
     }
 
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
 
-    /// Reads the logs, and returns whether a node still has time to show its work. The first call must come when all faults are repaired.
-    pub fn is_waiting(&mut self, now: Time) -> bool {
-        let is_first = self.quiet.is_none();
-        let begin = self.quiet.map_or(now, |(begin, _)| begin);
-        self.quiet = Some((begin, now));
-
-        let mut is_waiting = false;
-        for (check, pattern, logs) in &mut self.rules {
-            for log in logs.iter_mut().filter(|log| log.since == 0) {
-                let count = log.read(pattern);
-                *if is_first { &mut log.before } else { &mut log.since } += count;
-                is_waiting |= log.since == 0 && now.since(begin) < check.within;
-            }
-        }
-        is_waiting
-    }
-
-    /// Returns whether a node that has worked before has let its time pass without any work.
-    pub fn is_stuck(&self) -> bool {
-        let has_idle = |(check, _, logs): &(Check, Regex, Vec<Log>)| {
-            self.quiet.is_some_and(|(begin, end)| end.since(begin) >= check.within)
-                && logs.iter().any(|log| log.since == 0 && log.before > 0)
-        };
-        self.rules.iter().any(has_idle)
+    /// Records that an operation has succeeded.
+    pub fn record_success(&mut self, name: &CallName) {
+        *self.load.successes.entry(name.clone()).or_default() += 1;
     }
 
     /// Records that a fault begins. After its repair, each node must show its work anew.
     pub fn record_fault(&mut self) {
-        self.quiet = None;
-        for log in self.rules.iter_mut().flat_map(|(.., logs)| logs) {
-            log.before += std::mem::take(&mut log.since);
+        self.reset();
+        (self.wait, self.has_had_fault) = (None, true);
+    }
+
+    /// Reads the logs up to now, and forgets what they have shown in a wait. Returns the load so far.
+    fn reset(&mut self) -> Load {
+        let load = self.load.read();
+        for (_, pattern, logs) in &mut self.rules {
+            for log in logs {
+                log.update(pattern, &load);
+                log.state = State::Waiting;
+            }
         }
+        load
+    }
+
+    /// Follows the logs while no fault is in force, if the operations are given. The recorded run may have begun its wait at any time,
+    /// so a new one begins whenever all nodes have worked.
+    pub fn watch(&mut self, now: Time) {
+        if !self.has_given_operations
+            || self.wait.as_ref().is_some_and(|wait| now < wait.end + WATCH_INTERVAL)
+        {
+            return;
+        }
+
+        self.is_waiting(now);
+        if self.logs().all(|log| log.state == State::Worked) {
+            self.wait = Some(Wait { begin: now, load: self.reset(), end: now, is_repeated: true });
+        }
+    }
+
+    /// Reads the logs, and returns whether a node still has time to show its work. The first call must come when all faults are repaired.
+    pub fn is_waiting(&mut self, now: Time) -> bool {
+        let mut wait = self.wait.take().unwrap_or_else(|| Wait {
+            begin: now,
+            load: self.reset(),
+            end: now,
+            is_repeated: false,
+        });
+        wait.end = now;
+
+        let load = self.load.read();
+        for (check, pattern, logs) in &mut self.rules {
+            let nodes = logs.len();
+            for log in logs.iter_mut().filter(|log| log.state != State::Worked) {
+                log.state = if log.update(pattern, &load) {
+                    State::Worked
+                } else {
+                    let silence =
+                        Silence { lines: log.lines, before: &log.load, begin: &wait.load, end: &load, nodes };
+                    judge(log.node, &silence, (now.since(wait.begin), check.within), self.has_had_fault)
+                };
+            }
+        }
+
+        self.wait = Some(wait);
+        self.logs().any(|log| log.state == State::Waiting)
+    }
+
+    /// Returns whether the wait is over, and a node that has worked before has let it pass without any work.
+    pub fn is_stuck(&self) -> bool {
+        let has_stopped = |log: &Log| match log.state {
+            State::Stuck(_) => true,
+            // Given operations may go on after a pause.
+            State::Idle(_) => log.lines > 0 && !self.has_given_operations,
+            State::Waiting | State::Worked => false,
+        };
+        self.logs().any(has_stopped) && self.logs().all(|log| log.state != State::Waiting)
+    }
+
+    fn logs(&self) -> impl Iterator<Item = &Log> {
+        self.rules.iter().flat_map(|(.., logs)| logs)
     }
 
     /// Returns the report of each check. `serving` are the nodes that run now.
@@ -124,66 +222,84 @@ impl ProgressChecks {
         history: &History,
         serving: &[NodeId],
     ) -> Result<Report, String> {
-        let (begin, end) = self.quiet.ok_or("the faults were not repaired while the load went on")?;
-        let (idle, waited) = (Vec::from_iter(logs.iter().filter(|log| log.since == 0)), end.since(begin));
-        if idle.is_empty() {
-            let summary = format!("each node worked within {:.1} s of the last repair", waited.as_secs_f64());
-            return Ok(Report::valid(&check.name, summary));
-        }
-
-        // If the service in front of a worker is down, the worker gets no jobs.
-        let successes = history
-            .ops()
-            .filter(|op| op.outcome.is_ok() && (begin..end).contains(&history.entries()[op.invoked].time))
-            .count();
-        if waited < check.within {
-            return Err("the run ended early".to_owned());
-        }
-        let has_load = successes >= OPERATIONS_PER_NODE * logs.len();
-        if !has_load && !self.has_suite {
-            return Err(format!(
-                "only {successes} operations succeeded after the last repair; raise --rate or `within`"
+        let wait = self.wait.as_ref().ok_or("the faults were not repaired while the load went on")?;
+        let stuck = Vec::from_iter(logs.iter().filter_map(|log| match &log.state {
+            State::Stuck(load) if serving.contains(&log.node) => Some((log, load)),
+            _ => None,
+        }));
+        if !stuck.is_empty() {
+            let anomalies =
+                stuck.iter().map(|(log, load)| anomaly(check, log, wait, load, history)).collect();
+            let names = Vec::from_iter(stuck.iter().map(|(log, _)| log.node.to_string())).join(", ");
+            return Ok(Report::invalid(
+                &check.name,
+                format!("no work after the last repair: {names}"),
+                anomalies,
             ));
         }
 
-        let stuck = Vec::from_iter(idle.iter().filter(|log| log.before > 0 && serving.contains(&log.node)));
-        match (&stuck[..], idle[0]) {
-            ([], Log { node, before: 0, .. }) => {
-                Err(format!("no line in the log of {node} has ever matched"))
-            }
-            ([], Log { node, .. }) => Err(format!("{node} was not running after the repairs")),
-            _ => {
-                let anomalies = stuck
-                    .iter()
-                    .map(|log| {
-                        anomaly(check, log, (begin, waited), Some(successes).filter(|_| has_load), history)
-                    })
-                    .collect();
-                let names = Vec::from_iter(stuck.iter().map(|log| log.node.to_string())).join(", ");
-                Ok(Report::invalid(&check.name, format!("no work after the last repair: {names}"), anomalies))
+        for log in logs {
+            match &log.state {
+                State::Waiting => return Err("the run ended early".to_owned()),
+                State::Stuck(_) => return Err(format!("{} was not running after the repairs", log.node)),
+                State::Idle(why) if !wait.is_repeated => return Err(why.clone()),
+                State::Idle(_) | State::Worked => {}
             }
         }
+        let when = match wait.is_repeated {
+            true => "after".to_owned(),
+            false => format!("within {:.1} s of", wait.end.since(wait.begin).as_secs_f64()),
+        };
+        Ok(Report::valid(&check.name, format!("each node worked {when} the last repair")))
     }
 }
 
-fn anomaly(
-    check: &Check,
-    log: &Log,
-    (begin, waited): (Time, Duration),
-    successes: Option<usize>,
-    history: &History,
-) -> checkers::Anomaly {
-    let load = match successes {
-        Some(successes) => format!(", in which {successes} operations succeeded."),
-        None => ". Tribunal cannot see whether the test suite gave it any work in that time.".to_owned(),
-    };
+/// Returns what the silence of a node shows, when it has `waited` so long and must work `within` this time.
+fn judge(
+    node: NodeId,
+    silence: &Silence<'_>,
+    (waited, within): (Duration, Duration),
+    has_had_fault: bool,
+) -> State {
+    if waited < within {
+        return State::Waiting;
+    }
+    if silence.lines == 0 {
+        return State::Idle(format!("no line in the log of {node} has ever matched"));
+    }
+
+    let limit = within.saturating_mul(PATIENCE);
+    let (of_operations, of_suites) = (silence.doubt_of_operations(1.0), silence.doubt_of_suites());
+    let would_suffice = || silence.doubt_of_operations(limit.div_duration_f64(waited)).is_none();
+    if of_operations.is_some() && waited < limit && would_suffice()
+        || of_suites.is_some() && silence.awaits_suites(waited < limit)
+    {
+        return State::Waiting;
+    }
+
+    match (of_operations.or(of_suites), silence.suite_runs().min()) {
+        (Some(why), _) => State::Idle(format!("{node} may have had no work: {why}")),
+        // A suite may find its work done when it runs again.
+        (None, Some(_)) if !has_had_fault => {
+            State::Idle(format!("{node} stopped before any fault; let each run of the suite give it work"))
+        }
+        (None, Some(runs)) => State::Stuck(format!("the suite passed {runs} times")),
+        (None, None) => State::Stuck(format!("{} operations succeeded", silence.successes())),
+    }
+}
+
+fn anomaly(check: &Check, log: &Log, wait: &Wait, load: &str, history: &History) -> checkers::Anomaly {
     let story = format!(
-        "{} is running, but has stopped working. Its log has {} matching lines up to the last repair at {begin}, and none in the \
-         {:.0} s after it{load}",
+        "{} is running, but has stopped working. Its log has {} matching lines up to {}, when no fault was in force, and none in the \
+         {:.0} s after that, in which {load}.",
         log.node,
-        log.before,
-        waited.as_secs_f64()
+        log.lines,
+        wait.begin,
+        wait.end.since(wait.begin).as_secs_f64()
     );
     let faults = fault_spans(history).into_iter().filter(|fault| !fault.is_skipped());
     finding::anomaly(&check.name, story, faults.map(|fault| fault.requested_at))
 }
+
+#[cfg(test)]
+mod tests;

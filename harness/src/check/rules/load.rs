@@ -1,0 +1,147 @@
+//! Decides whether a node that has logged no work had any to do.
+//!
+//! Tribunal does not know which operation or which suite gives a node work, or how often. But it knows how much load it took for the
+//! lines that the node has logged. A silence counts only if it would be unlikely whichever part of the load is the source of the work.
+
+use history::internal::CallName;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// So many operations must have succeeded for each node, if there is no suite.
+const OPERATIONS_PER_NODE: u64 = 10;
+/// So many runs of each suite must have passed from beginning to end.
+const SUITE_RUNS: u64 = 3;
+/// The largest accepted chance that a node has got no work by luck.
+const CHANCE: f64 = 0.001;
+
+/// Counts the runs of a suite, for other threads than its own.
+#[derive(Default)]
+pub struct SuiteRuns {
+    begun: AtomicU64,
+    passed: AtomicU64,
+    has_failed: AtomicBool,
+}
+
+impl SuiteRuns {
+    pub fn begin(&self) {
+        self.begun.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Records the end of a run. No other follows one that has not passed.
+    pub fn end(&self, has_passed: bool) {
+        self.passed.fetch_add(has_passed.into(), Ordering::Relaxed);
+        self.has_failed.store(!has_passed, Ordering::Relaxed);
+    }
+}
+
+/// The load of a run, while it goes on.
+#[derive(Default)]
+pub struct LoadMeter {
+    pub successes: BTreeMap<CallName, u64>,
+    pub suites: Vec<Arc<SuiteRuns>>,
+}
+
+impl LoadMeter {
+    pub fn read(&self) -> Load {
+        let count = |runs: &Arc<SuiteRuns>| Runs {
+            begun: runs.begun.load(Ordering::Relaxed),
+            passed: runs.passed.load(Ordering::Relaxed),
+            has_failed: runs.has_failed.load(Ordering::Relaxed),
+        };
+        Load { successes: self.successes.clone(), suites: self.suites.iter().map(count).collect() }
+    }
+}
+
+/// The load of a run up to some moment.
+#[derive(Clone, Default)]
+pub struct Load {
+    successes: BTreeMap<CallName, u64>,
+    suites: Vec<Runs>,
+}
+
+#[derive(Clone, Copy)]
+struct Runs {
+    begun: u64,
+    passed: u64,
+    has_failed: bool,
+}
+
+/// A time in which a node has logged no work.
+pub struct Silence<'l> {
+    /// The number of its earlier lines, and the load when the last of them was found.
+    pub lines: u64,
+    pub before: &'l Load,
+    /// The load at the beginning and at the end of this time.
+    pub begin: &'l Load,
+    pub end: &'l Load,
+    /// The number of nodes that share the work.
+    pub nodes: usize,
+}
+
+impl Silence<'_> {
+    /// Returns how many operations have succeeded in it.
+    pub fn successes(&self) -> u64 {
+        self.end.successes.keys().map(|name| self.successes_of(name)).sum()
+    }
+
+    fn successes_of(&self, name: &CallName) -> u64 {
+        let count = |load: &Load| load.successes.get(name).copied().unwrap_or(0);
+        count(self.end) - count(self.begin)
+    }
+
+    /// Returns how many runs of each suite have begun and passed in it.
+    pub fn suite_runs(&self) -> impl Iterator<Item = u64> {
+        self.begin
+            .suites
+            .iter()
+            .zip(&self.end.suites)
+            .map(|(begin, end)| end.passed.saturating_sub(begin.begun))
+    }
+
+    /// Returns whether so few operations have succeeded in it that a longer wait is pointless.
+    pub fn is_starved(&self) -> bool {
+        self.end.suites.is_empty() && self.successes() < OPERATIONS_PER_NODE * self.nodes as u64
+    }
+
+    /// Returns why the operations may have given the node no work, even if there had been `factor` times as many.
+    pub fn doubt_of_operations(&self, factor: f64) -> Option<String> {
+        let which = if self.is_starved() {
+            format!("{} operations", self.successes())
+        } else {
+            let is_rare = |(name, before): &(&CallName, &u64)| {
+                self.may_be_luck(**before, factor * self.successes_of(name) as f64)
+            };
+            let (name, _) = self
+                .before
+                .successes
+                .iter()
+                .filter(is_rare)
+                .min_by_key(|(name, _)| self.successes_of(name))?;
+            format!("{} {name} operations", self.successes_of(name))
+        };
+        Some(format!("only {which} succeeded after the last repair; raise --rate or `within`"))
+    }
+
+    /// Returns why the suites may have given the node no work.
+    pub fn doubt_of_suites(&self) -> Option<String> {
+        let is_rare = |(before, runs): &(&Runs, u64)| {
+            // A suite does the same in each run. But of several nodes, any may get that work.
+            let is_regular = self.nodes == 1 && self.lines >= before.begun;
+            *runs < SUITE_RUNS || !is_regular && self.may_be_luck(before.begun, *runs as f64)
+        };
+        let (_, runs) = self.before.suites.iter().zip(self.suite_runs()).find(is_rare)?;
+        Some(format!("only {runs} runs of the suite passed after the last repair; raise `within`"))
+    }
+
+    /// Returns whether the suites go on, and have either time left or not yet passed often enough for any conclusion.
+    pub fn awaits_suites(&self, has_time: bool) -> bool {
+        let go_on = self.end.suites.iter().all(|runs| !runs.has_failed);
+        go_on && (has_time || self.suite_runs().any(|runs| runs < SUITE_RUNS))
+    }
+
+    /// Returns whether all lines may by luck have come from the load `before` it, and none from that `during` it.
+    fn may_be_luck(&self, before: u64, during: f64) -> bool {
+        (before as f64 / (before as f64 + during)).powf(self.lines as f64) > CHANCE
+    }
+}
