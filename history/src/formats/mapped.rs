@@ -13,12 +13,14 @@ mod keys;
 mod last_cell;
 mod locks;
 mod meaning;
+mod month_names;
 mod notation;
 mod numbers;
 mod sheet;
 mod spans;
 mod suspicions;
 mod timeline;
+mod units;
 mod unread;
 mod value_maps;
 mod values;
@@ -94,9 +96,7 @@ fn prepare(
         notes.warnings.push(format!("left out: rows that are no operations: {shown}{more}"));
     }
 
-    if layout.separator.is_some() {
-        dates::rewrite(sheet)?;
-    }
+    dates::rewrite(sheet, layout.separator.is_some(), mapping)?;
     let roles = Columns::choose(sheet, mapping)?;
     if let Some(separator) = layout.separator {
         numbers::rewrite(sheet, &roles, separator, mapping, notes);

@@ -1,9 +1,9 @@
-//! Rewrites the dates of a table, which have the notation of a locale, as ISO 8601.
+//! Rewrites the times of a file that are neither plain numbers nor ISO 8601.
 
-use super::super::ReadError;
 use super::super::vocabulary::{self, Role};
+use super::super::{Mapping, ReadError};
 use super::sheet::{Sheet, word};
-use super::unclear;
+use super::{month_names, unclear, units};
 use crate::formats::syntax::times;
 use std::collections::BTreeSet;
 
@@ -20,28 +20,78 @@ fn iso(text: &str, is_day_first: bool) -> Option<String> {
 
     let (clock, half) = time.split_once([' ', '\u{202f}']).unwrap_or((time, ""));
     let (hour, rest) = clock.split_once(':')?;
-    let hour: u8 = hour.parse().ok()?;
-    let hour = match &*half.to_lowercase() {
-        "" => hour,
-        "am" if hour <= 12 => hour % 12,
-        "pm" if hour <= 12 => hour % 12 + 12,
+    let is_afternoon = match &*half.to_lowercase() {
+        "" => None,
+        "am" => Some(false),
+        "pm" => Some(true),
         _ => return None,
     };
+    let hour = month_names::hour_of_day(hour.parse().ok()?, is_afternoon)?;
 
     let text = format!("{year}-{month:0>2}-{day:0>2} {hour:02}:{rest}");
     times::parse(&text).map(|_| text)
 }
 
-/// Rewrites the dates in the columns that are named like times.
+/// Returns the columns that the user has given one of these roles, or that are named like it.
+pub(super) fn columns_for(sheet: &Sheet, roles: &[Role], mapping: &Mapping) -> Vec<usize> {
+    let suits = |path: &str, role: &Role| match mapping.fields.get(role) {
+        Some(names) => names.iter().any(|name| vocabulary::plain(name) == vocabulary::plain(path)),
+        // `return` is a time only beside `call`, and else a result.
+        None if vocabulary::rank(path, Role::Result).is_some() && !sheet.has_call_column() => false,
+        None => vocabulary::rank(path, *role).is_some(),
+    };
+    (0..sheet.columns.len())
+        .filter(|column| roles.iter().any(|role| suits(&sheet.columns[*column], role)))
+        .collect()
+}
+
+/// Whether a text looks like a number or a date of ISO 8601, which need no rewriting. Most times do.
+fn is_plain(text: &str) -> bool {
+    let mut spaces = 0;
+    for byte in text.as_bytes() {
+        match byte {
+            b'0'..=b'9' | b'.' | b',' | b'-' | b'+' | b':' | b'T' | b'Z' => {}
+            b' ' => spaces += 1,
+            _ => return false,
+        }
+    }
+    spaces == 0 || spaces == 1 && times::is_date(text)
+}
+
+/// Rewrites the columns of times, as far as their meaning is certain. Only tables have the dates of locales.
 ///
 /// # Errors
 /// If the dates are on several days, and do not show whether the day or the month comes first.
-pub(super) fn rewrite(sheet: &mut Sheet) -> Result<(), ReadError> {
-    let is_time = |column: &usize| {
-        let roles = [Role::Start, Role::End, Role::Time];
-        roles.iter().any(|role| vocabulary::rank(&sheet.columns[*column], *role).is_some())
-    };
-    let columns: Vec<usize> = (0..sheet.columns.len()).filter(is_time).collect();
+pub(super) fn rewrite(sheet: &mut Sheet, is_table: bool, mapping: &Mapping) -> Result<(), ReadError> {
+    let columns = columns_for(sheet, &[Role::Start, Role::End, Role::Time], mapping);
+    if columns.iter().all(|column| sheet.cells(*column).all(|cell| is_plain(word(cell)))) {
+        return Ok(());
+    }
+
+    if is_table {
+        rewrite_locales(sheet, &columns)?;
+    }
+    rewrite_month_names(sheet, &columns);
+    for roles in [&[Role::Start, Role::End][..], &[Role::Time]] {
+        units::rewrite(sheet, &columns_for(sheet, roles, mapping));
+    }
+    Ok(())
+}
+
+fn rewrite_month_names(sheet: &mut Sheet, columns: &[usize]) {
+    // The offset of a zone such as CST does not matter if all times are in it.
+    let zone = |cell| month_names::parse(word(cell)).map(|date| date.zone);
+    let cells = columns.iter().flat_map(|column| sheet.cells(*column));
+    let zones = cells.filter_map(|cell| zone(cell).or_else(|| times::parse(word(cell)).map(|_| None)));
+    let is_one_zone = zones.collect::<BTreeSet<_>>().len() == 1;
+
+    sheet.rewrite(columns, |cell| {
+        let date = month_names::parse(word(cell)).filter(|date| date.zone.is_none() || is_one_zone)?;
+        Some(format!("\"{}\"", date.iso))
+    });
+}
+
+fn rewrite_locales(sheet: &mut Sheet, columns: &[usize]) -> Result<(), ReadError> {
     let cells = columns.iter().flat_map(|column| sheet.cells(*column)).map(word);
     let dates: Vec<&str> =
         cells.filter(|text| iso(text, true).or_else(|| iso(text, false)).is_some()).collect();
@@ -59,7 +109,7 @@ pub(super) fn rewrite(sheet: &mut Sheet) -> Result<(), ReadError> {
     }
 
     let is_day_first = day_first.is_some();
-    sheet.rewrite(&columns, |cell| iso(word(cell), is_day_first).map(|date| format!("\"{date}\"")));
+    sheet.rewrite(columns, |cell| iso(word(cell), is_day_first).map(|date| format!("\"{date}\"")));
     Ok(())
 }
 

@@ -190,10 +190,7 @@ impl<'s> Fields<'s> {
             Role::Result if vocabulary::rank(path, Role::End).is_some() => {
                 !words().all(is_time)
                     || sheet.cells(column).count() < sheet.rows.len() / 2
-                    || !sheet
-                        .columns
-                        .iter()
-                        .any(|other| matches!(&*vocabulary::plain(other), "call" | "invoke" | "invocation"))
+                    || !sheet.has_call_column()
             }
             Role::Start | Role::End | Role::Time => words().any(is_time),
             Role::Index => words().any(|word| forms::digits(word).is_some()),
@@ -201,7 +198,8 @@ impl<'s> Fields<'s> {
         }
     }
 
-    fn is_used(&self, column: usize) -> bool {
+    /// Whether a column has a role, is ignored, or keeps the meaning that it has in Jepsen.
+    pub fn is_used(&self, column: usize) -> bool {
         let path = &self.sheet.columns[column];
         let covers = |other: &usize| {
             let other = &self.sheet.columns[*other];

@@ -1,6 +1,6 @@
 //! Keeps all records of a file, as rows with a column for each field.
 
-use super::super::vocabulary::Role;
+use super::super::vocabulary::{self, Role};
 use super::super::{Mapping, ReadError, Reader, forms};
 use super::envelopes;
 use super::etcd::Etcd;
@@ -23,6 +23,8 @@ pub(in super::super) struct Sheet {
     pub(super) columns: Vec<String>,
     numbers: FxHashMap<String, usize>,
     pub(super) rows: Vec<Row>,
+    /// The unit in nanoseconds of each column whose cells had units.
+    pub(super) units: FxHashMap<usize, i128>,
     pub(super) etcd: Etcd,
     /// Whether the user said what registers hold in the beginning, or what nil means.
     pub(super) has_initial: bool,
@@ -66,6 +68,7 @@ impl Sheet {
             columns: Vec::new(),
             numbers: FxHashMap::default(),
             rows: Vec::new(),
+            units: FxHashMap::default(),
             etcd: Etcd::default(),
             has_initial: reader.options.initial.is_some() || reader.options.nil_is_unknown,
             named: mapping
@@ -165,6 +168,11 @@ impl Sheet {
     /// Whether the user named a field inside this one.
     pub(super) fn is_named_inside(&self, path: &str) -> bool {
         self.named.iter().any(|name| name.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
+    }
+
+    /// Whether a column is named like the time of a call in Porcupine.
+    pub(super) fn has_call_column(&self) -> bool {
+        self.columns.iter().any(|path| matches!(&*vocabulary::plain(path), "call" | "invoke" | "invocation"))
     }
 
     /// Returns the number of the column with this path.

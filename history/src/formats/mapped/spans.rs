@@ -6,9 +6,12 @@ use super::super::{Mapping, ReadError};
 use super::fields::Fields;
 use super::meaning::Entry;
 use super::sheet::word;
-use super::unclear;
+use super::{dates, unclear};
 use crate::formats::syntax::times::{self, Moment, ONE};
 use rustc_hash::FxHashMap;
+
+/// The number of characters of a cell that a message shows.
+const SHOWN_CHARACTERS: usize = 60;
 
 /// The start of an operation, and its end; `None` if it never returned.
 pub(super) type Span = (Moment, Option<Moment>);
@@ -39,8 +42,42 @@ fn garbled(entry: &Entry<'_>, why: &str) -> ReadError {
     ReadError::Garbled { line: entry.row.line, why: why.to_owned() }
 }
 
-fn no_time(entry: &Entry<'_>) -> ReadError {
-    garbled(entry, "its start or its end is neither a number nor a date such as 2031-04-05T08:15:10.25Z")
+/// Returns the error for a record whose field of this role is no time.
+fn no_time(entry: &Entry<'_>, fields: &Fields<'_>, role: Role) -> ReadError {
+    match fields.named_cell(entry.row, role) {
+        Some((path, cell)) => unreadable(entry, path, cell),
+        None => garbled(entry, &format!("it has no {}", role.name())),
+    }
+}
+
+fn unreadable(entry: &Entry<'_>, path: &str, cell: &str) -> ReadError {
+    let text: String = word(cell).chars().take(SHOWN_CHARACTERS).collect();
+    let why = format!(
+        "{text:?} in the field {path:?} is no clear time: write all times as numbers of one unit, or as dates such as \
+         2031-04-05T08:15:10.25Z"
+    );
+    garbled(entry, &why)
+}
+
+/// Returns the error for the first cell that is no time, in a field that is named like one but therefore has no role.
+pub(super) fn unreadable_field(
+    entries: &[Entry<'_>],
+    fields: &Fields<'_>,
+    mapping: &Mapping,
+) -> Option<ReadError> {
+    let mut roles = vec![Role::Start, Role::End, Role::Time];
+    roles.retain(|role| !fields.has(*role));
+    let mut columns = dates::columns_for(fields.sheet, &roles, mapping);
+    columns.retain(|column| !fields.is_used(*column));
+
+    // A field such as `completed` may also hold a truth value.
+    let is_odd =
+        |cell: &&str| cell.contains(|c: char| c.is_ascii_digit()) && times::parse(word(cell)).is_none();
+    entries.iter().find_map(|entry| {
+        let odd =
+            |column: &usize| Some((&fields.sheet.columns[*column], entry.row.cell(*column).filter(is_odd)?));
+        columns.iter().find_map(odd).map(|(path, cell)| unreadable(entry, path, cell))
+    })
 }
 
 /// Converts a time from the first unit to the second.
@@ -49,10 +86,10 @@ fn converted(time: Moment, (from, to): (i128, i128)) -> Moment {
 }
 
 fn by_both_times(entry: &Entry<'_>, fields: &Fields<'_>, units: (i128, i128)) -> Result<Span, ReadError> {
-    let start = entry.time(fields, Role::Start).ok_or_else(|| no_time(entry))?;
+    let start = entry.time(fields, Role::Start).ok_or_else(|| no_time(entry, fields, Role::Start))?;
     let end = match entry.time(fields, Role::End) {
         None if fields.cell(entry.row, Role::End).is_some_and(|end| end != "\"\"") => {
-            return Err(no_time(entry));
+            return Err(no_time(entry, fields, Role::End));
         }
         // A call that never returned has no end, or 0 or -1, or the largest integer.
         end => end.filter(|end| *end != Moment::from(i64::MAX) * ONE).map(|end| converted(end, units)),
@@ -69,9 +106,14 @@ pub(super) fn time_unit(fields: &Fields<'_>, mapping: &Mapping) -> Option<i128> 
     named_unit(fields, roles.into_iter().find(|role| fields.has(*role))?).or(mapping.unit)
 }
 
-/// Returns the unit at the end of the name of a role's field, such as `start_ms`, unless its values are dates.
+/// Returns the unit at the end of the name of a role's field, such as `start_ms`, unless its values are dates or had units.
 fn named_unit(fields: &Fields<'_>, role: Role) -> Option<i128> {
-    let name = vocabulary::plain(fields.path(role)?);
+    let path = fields.path(role)?;
+    if let Some(unit) = fields.sheet.units.get(&fields.sheet.column(path)?) {
+        return Some(*unit);
+    }
+
+    let name = vocabulary::plain(path);
     // The last letter of `start_ts` is no unit.
     let is_unit = !name.ends_with("ts") || name.ends_with("starts");
     vocabulary::split_unit(&name).filter(|_| is_unit && !has_dates(fields, role)).map(|(_, unit)| unit)
@@ -105,8 +147,9 @@ fn by_durations(
 ) -> Result<Vec<Span>, ReadError> {
     // With an end, time runs backwards here.
     let (role, sign) = if fields.has(Role::Start) { (Role::Start, 1) } else { (Role::End, -1) };
-    let time =
-        |entry: &&Entry<'_>| entry.time(fields, role).map(|time| sign * time).ok_or_else(|| no_time(entry));
+    let time = |entry: &&Entry<'_>| {
+        entry.time(fields, role).map(|time| sign * time).ok_or_else(|| no_time(entry, fields, role))
+    };
     let known = entries.iter().map(time).collect::<Result<Vec<Moment>, _>>()?;
     let since_1970 = || times::unit_since_1970(known.iter().map(|time| sign * time));
     let time_unit = has_dates(fields, role).then_some(ONE).or(named_unit(fields, role)).or_else(since_1970);

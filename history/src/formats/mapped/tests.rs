@@ -202,3 +202,50 @@ fn dates_of_a_locale_are_read_unless_they_are_ambiguous() {
     let error = table("1/2/2031", "2/1/2031").unwrap_err().to_string();
     assert!(error.contains("YYYY-MM-DD"), "{error}");
 }
+
+/// Returns a table with a write and a read that have these four times.
+fn timed([a, b, c, d]: [&str; 4]) -> String {
+    format!("client;op;key;value;start;end\nann;put;x;1;{a};{b}\nbob;get;x;1;{c};{d}\n")
+}
+
+#[test]
+fn times_with_month_names_or_units_are_read_like_plain_ones() {
+    let dates = ["2031-04-30 23:59:58", "2031-04-30 23:59:59", "2031-05-01 00:00:00", "2031-05-01 00:00:01"];
+    let milliseconds = timed(["0", "900", "1125", "61000"]).replace("start;end", "start_ms;end_ms");
+    for (times, plain) in [
+        (
+            ["30 Apr 2031 23:59:58", "30 Apr 2031 23:59:59", "1 May 2031 0:00:00", "1 May 2031 0:00:01"],
+            timed(dates),
+        ),
+        (
+            [
+                "Apr 30 23:59:58 CST 2031",
+                "Apr 30 23:59:59 CST 2031",
+                "May 1 00:00:00 CST 2031",
+                "May 1 00:00:01 CST 2031",
+            ],
+            timed(dates),
+        ),
+        (["0", "900ms", "1.125 s", "1m1s"], milliseconds),
+    ] {
+        let expected = read(plain.as_bytes()).unwrap();
+        assert_eq!(read(timed(times).as_bytes()).unwrap().entries(), expected.entries(), "{times:?}");
+    }
+}
+
+#[test]
+fn a_time_that_is_not_clear_is_named() {
+    for (times, named) in [
+        (["Apr 5 08:15:10", "Apr 5 08:15:11", "Apr 5 08:15:12", "Apr 5 08:15:13"], "Apr 5 08:15:10"),
+        (["1", "20ms", "3", "40ms"], "20ms"),
+        (["900 ms", "950 ms", "1,200 ms", "1,300 ms"], "1,200 ms"),
+        (["1", "2", "soon", "4"], "soon"),
+        (
+            ["5 Apr 2031 1:00 CET", "5 Apr 2031 1:01 CET", "5 Apr 2031 1:02 EET", "5 Apr 2031 1:03 EET"],
+            "1:00 CET",
+        ),
+    ] {
+        let error = read(timed(times).as_bytes()).unwrap_err().to_string();
+        assert!(error.contains(&format!("{named}\" in the field")), "{error}");
+    }
+}

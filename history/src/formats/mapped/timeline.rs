@@ -106,6 +106,8 @@ impl<'e> Timeline<'e> {
             return Err(unclear(format!(
                 "add {start} if that is the time when an operation began, or {end} if it ended then"
             )));
+        } else if let Some(error) = spans::unreadable_field(entries, fields, mapping) {
+            return Err(error);
         } else {
             let why = "no record is an invocation, so each needs a start and an end";
             let roles = [Role::Start, Role::End];
