@@ -12,7 +12,7 @@ use regex::bytes::{Regex, RegexBuilder};
 pub struct LogPattern {
     /// The regular expression that no line may match.
     pub pattern: Regex,
-    /// The text of each node's log; `None` if it could not be read.
+    /// The text of each node's log; `None` if it could not be read. A node that has both has a log with a gap.
     pub logs: Vec<(NodeId, Option<String>)>,
 }
 
@@ -39,10 +39,12 @@ impl Checker for LogPattern {
     }
 
     fn check(&self, _: &History, _: &Budget) -> Report {
-        let (mut anomalies, mut hits, mut read, mut missing) = (Vec::new(), 0, 0, Vec::new());
+        let (mut anomalies, mut hits, mut read) = (Vec::new(), 0, 0);
+        let (mut missing, mut shortened) = (Vec::new(), Vec::new());
         for (node, log) in &self.logs {
             let Some(log) = log else {
-                missing.push(node.to_string());
+                let has_part = self.logs.iter().any(|(other, log)| other == node && log.is_some());
+                if has_part { &mut shortened } else { &mut missing }.push(node.to_string());
                 continue;
             };
             let lines: Vec<&str> = log.lines().collect();
@@ -63,6 +65,10 @@ impl Checker for LogPattern {
             (true, _) => {
                 Some("there are no logs; give a log file, or a run with nodes/*/node.log".to_owned())
             }
+            (false, []) if !shortened.is_empty() => Some(format!(
+                "the log of {} became too large and was shortened, so a forbidden line may be lost; let the node log less",
+                shortened.join(", ")
+            )),
             (false, []) => (read == 0)
                 .then(|| "the logs are empty; let the nodes log to their standard output".to_owned()),
             (false, missing) => {
@@ -94,6 +100,9 @@ mod tests {
         assert_eq!(report.verdict, Verdict::Invalid);
         let explanation = "Line 4 of the log of n1:\n  b\n  c\n  thread panicked at x\n  d\n  e";
         assert_eq!(report.anomalies[0].story, explanation);
+        let gap = LogPattern::new("panic", vec![(NodeId(1), Some("fine".to_owned())), (NodeId(1), None)]);
+        let report = gap.unwrap().check(&History::new(), &Budget::default());
+        assert!(report.verdict == Verdict::Unknown && report.summary.contains("was shortened"), "{report:?}");
         let error = LogPattern::new("(", Vec::new()).unwrap_err();
         assert!(error.contains("is not a regular expression"), "{error}");
     }
