@@ -2,17 +2,21 @@
 
 use super::hierarchy::{Controller, Hierarchy};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// Returns the number of bytes that this process can use without swapping: what the machine has available, or the smallest
-/// memory limit of its control groups if that is less. Returns `None` if the kernel does not report it.
+/// The files with the memory limits of a control group. Above `memory.high`, a process is not killed, but hardly runs.
+const LIMITS: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+/// Version 1 shows the absence of a limit as a number above this one.
+const UNLIMITED: u64 = 1 << 60;
+/// The fields of `memory.stat` with memory that the kernel cannot take back without swapping: those of version 1, and of 2.
+const IN_USE: [&str; 8] =
+    ["total_rss", "total_shmem", "anon", "shmem", "kernel_stack", "pagetables", "slab_unreclaimable", "sock"];
+
+/// Returns the number of bytes that this process can still use without swapping: what the machine has available, or what is left
+/// in one of its control groups if that is less. Returns `None` if the kernel does not report it.
 pub fn available_memory() -> Option<u64> {
     let machine = available(&fs::read_to_string("/proc/meminfo").ok()?)?;
-    let limit = Hierarchy::with(Controller::Memory).and_then(|hierarchy| {
-        let group = hierarchy.group_of(std::process::id(), Controller::Memory)?;
-        Ok(smallest_limit(&hierarchy.mount, &group))
-    });
-    Some(limit.map_or(machine, |limit| machine.min(limit)))
+    Some(MemoryLimits::of_this_process().left().map_or(machine, |left| machine.min(left)))
 }
 
 /// Parses the available memory in the text of `/proc/meminfo`.
@@ -21,12 +25,55 @@ fn available(meminfo: &str) -> Option<u64> {
     line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// Returns the smallest memory limit of a control group and the groups around it; `u64::MAX` if there is none.
-fn smallest_limit(mount: &Path, group: &Path) -> u64 {
-    let groups = group.ancestors().take_while(|group| group.starts_with(mount));
-    let files = groups.flat_map(|group| ["memory.max", "memory.limit_in_bytes"].map(|file| group.join(file)));
-    let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
-    limits.min().unwrap_or(u64::MAX)
+/// The control groups around a process that limit its memory, each with its limit in bytes.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct MemoryLimits(Vec<(PathBuf, u64)>);
+
+impl MemoryLimits {
+    /// Finds the limits of this process, as far as it can see its groups.
+    pub fn of_this_process() -> MemoryLimits {
+        let limits = Hierarchy::with(Controller::Memory).and_then(|hierarchy| {
+            let group = hierarchy.group_of(std::process::id(), Controller::Memory)?;
+            Ok(MemoryLimits::around(&hierarchy.mount, &group))
+        });
+        limits.unwrap_or_default()
+    }
+
+    fn around(mount: &Path, group: &Path) -> MemoryLimits {
+        let limited = |group: &Path| {
+            let own = LIMITS
+                .iter()
+                .filter_map(|file| fs::read_to_string(group.join(file)).ok()?.trim().parse().ok());
+            // In a container, the groups above the mount point are hidden. Version 1 reports their limit nevertheless.
+            let hidden = (group == mount).then(|| sum(group, &["hierarchical_memory_limit"])).flatten();
+            Some((group.to_owned(), own.chain(hidden).min().filter(|limit| *limit < UNLIMITED)?))
+        };
+        MemoryLimits(
+            group.ancestors().take_while(|group| group.starts_with(mount)).filter_map(limited).collect(),
+        )
+    }
+
+    /// Returns the smallest limit; `None` if there is none.
+    pub fn smallest(&self) -> Option<u64> {
+        self.0.iter().map(|(_, limit)| *limit).min()
+    }
+
+    /// Returns the number of bytes until one of the groups is full; `None` if there is no limit. The page cache counts as free.
+    pub fn left(&self) -> Option<u64> {
+        self.0.iter().map(|(group, limit)| limit.saturating_sub(sum(group, &IN_USE).unwrap_or(0))).min()
+    }
+}
+
+/// Returns the sum of these fields in the statistics of a group; `None` if it has none of them.
+fn sum(group: &Path, fields: &[&str]) -> Option<u64> {
+    let text = fs::read_to_string(group.join("memory.stat")).ok()?;
+    // In version 1, `shmem` is the part of `total_shmem` that is not in a group below.
+    let is_part = |name: &str| name == "shmem" && text.contains("total_shmem");
+
+    let pairs = text.lines().filter_map(|line| line.split_once(' '));
+    let values = pairs.filter(|(name, _)| fields.contains(name) && !is_part(name));
+    values.filter_map(|(_, value)| value.parse().ok()).reduce(u64::saturating_add)
 }
 
 #[cfg(test)]
@@ -46,13 +93,37 @@ mod tests {
         let mount = tempfile::tempdir().unwrap();
         let group = mount.path().join("outer/inner");
         fs::create_dir_all(&group).unwrap();
-        let smallest = || smallest_limit(mount.path(), &group);
-        assert_eq!(smallest(), u64::MAX);
+        let smallest = || MemoryLimits::around(mount.path(), &group).smallest();
+        assert_eq!(smallest(), None);
         fs::write(group.join("memory.max"), "max\n").unwrap();
-        assert_eq!(smallest(), u64::MAX);
+        assert_eq!(smallest(), None);
         fs::write(group.join("../memory.max"), "3000000\n").unwrap();
-        assert_eq!(smallest(), 3_000_000);
+        assert_eq!(smallest(), Some(3_000_000));
         fs::write(group.join("memory.limit_in_bytes"), "2000000\n").unwrap();
-        assert_eq!(smallest(), 2_000_000);
+        assert_eq!(smallest(), Some(2_000_000));
+    }
+
+    #[test]
+    fn what_other_processes_use_is_not_left_but_the_page_cache_is() {
+        for (file, limit, statistics) in [
+            ("memory.max", "1000", "anon 300\nfile 600\nshmem 90\npagetables 10\n"),
+            ("memory.high", "1000", "anon 400\nfile 600\n"),
+            (
+                "memory.limit_in_bytes",
+                "1000",
+                "rss 5\nshmem 7\ntotal_cache 600\ntotal_rss 300\ntotal_shmem 100\n",
+            ),
+            (
+                "memory.limit_in_bytes",
+                "9223372036854771712",
+                "hierarchical_memory_limit 1000\ntotal_rss 400\n",
+            ),
+        ] {
+            let mount = tempfile::tempdir().unwrap();
+            fs::write(mount.path().join(file), limit).unwrap();
+            fs::write(mount.path().join("memory.stat"), statistics).unwrap();
+            let limits = MemoryLimits::around(mount.path(), &mount.path().join("inner"));
+            assert_eq!(limits.left(), Some(600), "{statistics}");
+        }
     }
 }

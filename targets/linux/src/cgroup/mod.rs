@@ -19,6 +19,8 @@ mod saved_settings;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use available_memory::MemoryLimits;
 pub use available_memory::available_memory;
 pub use error::CgroupError;
 pub use hierarchy::{find, thaw};
