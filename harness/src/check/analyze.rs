@@ -1,21 +1,23 @@
 //! Checks a history with all checkers of its workload; used by `tribunal test` and `tribunal check`.
 
 use crate::check::fault_results::{self, FaultAttempt, FaultCounts};
-use crate::check::read_history::{read_whole, truncation_note};
+use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
 use crate::check::statistics::Statistics;
 use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
-use crate::store::run_directory::TestFile;
+use crate::store::run_directory::{RunDirectory, TestFile};
 use checkers::coverage::FaultCoverage;
 use checkers::{
     Availability, Budget, Checker, Coverage, Invariants, Report, UnexpectedExits, Verdict, check_all,
 };
 use cluster::HarnessError;
-use history::formats::{Format, Options};
+use history::formats::{Format, Options, Reader};
 use history::{Event, FaultKind, History, Rng, TimedEvent};
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 use workloads::{Settings, Workload};
 
@@ -122,11 +124,21 @@ impl AnomalyEvent {
 /// The default memory limit for checking in bytes, not counting the history.
 pub const DEFAULT_MEMORY_LIMIT: usize = 2 << 30;
 
-/// Returns the default of `check --memory-budget`: half of the memory that is available now, but at least
-/// [`DEFAULT_MEMORY_LIMIT`].
+/// The time limit for reading the history of an earlier run, if the command has no option for it.
+const READ_TIME: Duration = Duration::from_secs(600);
+
+/// Returns the default of `check --memory-budget`: half of the memory that the machine and the control groups have left now.
 pub fn memory_limit_of_machine() -> usize {
-    let available = linux::cgroup::available_memory().unwrap_or(0);
-    usize::try_from(available / 2).unwrap_or(usize::MAX).max(DEFAULT_MEMORY_LIMIT)
+    let half = |bytes: u64| usize::try_from(bytes / 2).unwrap_or(usize::MAX);
+    linux::cgroup::available_memory().map_or(DEFAULT_MEMORY_LIMIT, half)
+}
+
+/// Returns the memory limit for checking a run: [`DEFAULT_MEMORY_LIMIT`], or half of the limit of the control group if that is less.
+/// It does not depend on what is free at the moment, so that a seed keeps its verdict.
+pub(crate) fn memory_limit_of_run() -> usize {
+    static LIMIT: LazyLock<Option<u64>> =
+        LazyLock::new(|| linux::cgroup::MemoryLimits::of_this_process().smallest());
+    LIMIT.and_then(|bytes| usize::try_from(bytes / 2).ok()).unwrap_or(usize::MAX).min(DEFAULT_MEMORY_LIMIT)
 }
 
 /// Reads the history file at `path` and checks it. A checker that needs more than this `time` or these `bytes` of
@@ -158,12 +170,25 @@ pub fn analyze_with_history(
     Ok((Analysis { torn, ..analyze_history(&history, spec, time, bytes)? }, history))
 }
 
-/// Reads the history of a run. Also returns a note if its last line is cut off.
+/// Reads a history that this process has written, or that the user has named. Also returns a note if its last line is cut off.
 pub(crate) fn read(path: &Path) -> Result<(History, Option<String>), HarnessError> {
-    let read =
-        read_whole(&HistoryFile::at(path.to_owned()), Some(Format::Jsonl), &Options::default(), usize::MAX)?;
-    let (history, scanned) = read.unwrap_or_default();
+    let reader = Reader::new(Format::Jsonl, Options::default());
+    let read = read_with(&HistoryFile::at(path.to_owned()), &reader, Duration::MAX, usize::MAX);
+    let (history, scanned) = read.map_err(|unread| unread.why)?.unwrap_or_default();
     Ok((history, truncation_note(&scanned, Format::Jsonl)))
+}
+
+/// Reads the history of an earlier run, which may come from a stranger, like [`read`].
+pub(crate) fn read_recorded(run: &RunDirectory) -> Result<(History, Option<String>), HarnessError> {
+    let source = HistoryFile::found(run.history_path());
+    match read_run(&source, &Reader::new(Format::Jsonl, Options::default()), READ_TIME) {
+        Ok((history, scanned)) => Ok((history, truncation_note(&scanned, Format::Jsonl))),
+        Err(Unread { kind: ErrorKind::TimedOut, .. }) => {
+            let why = format!("that takes more than {} minutes", READ_TIME.as_secs() / 60);
+            Err(HarnessError::new(format!("read {}", source.name), why))
+        }
+        Err(unread) => Err(unread.why),
+    }
 }
 
 /// Checks a history in memory. A checker that needs more than this `time` or these `bytes` of memory returns the

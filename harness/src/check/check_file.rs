@@ -15,7 +15,6 @@ use history::jsonl::{self, ReadError};
 use history::{Event, History, Naming, Sequence, TimedEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -94,7 +93,7 @@ pub fn check(
     // Therefore the beginning is read twice.
     let mut guess = match &request.model {
         Some(_) => Guess::default(),
-        None => first_guess(&source.file, reader, request)?,
+        None => first_guess(source, reader, request)?,
     };
     loop {
         let (attempt, whole) = read(source, reader, request, &guess, insist, progress)?;
@@ -209,7 +208,7 @@ fn read(
     progress: &mut dyn FnMut(usize),
 ) -> Result<(Option<Attempt>, Guess), Unread> {
     let format = reader.format;
-    let OpenedHistory { lines, source: content, .. } = open(&source.file, Some(format))?;
+    let OpenedHistory { lines, source: content, .. } = open(source, Some(format))?;
     let (models, made) = checkers(format, request, guess)?;
     let mut checkers: Vec<&dyn Checker> = made.iter().map(AsRef::as_ref).collect();
     if format == Format::Jsonl {
@@ -258,7 +257,7 @@ fn read(
                 let entries = named.iter().filter_map(|at| Some((*at, history.entries().get(*at)?)));
                 entries.for_each(|(at, entry)| shown.add(at, entry));
             }
-            None => read_named_events(&source.file, reader, &named, &mut shown)?,
+            None => read_named_events(source, reader, &named, &mut shown)?,
         }
         // Freeing a large history takes long, so a thread does it if one can be started.
         drop(std::thread::Builder::new().spawn(move || drop(history)));
@@ -328,17 +327,17 @@ impl Analysis {
 
 /// Guesses the model from the first events; or from all events if no model that applies to the first ones has the
 /// expected level.
-fn first_guess(path: &Path, reader: &Reader, request: &CheckRequest) -> Result<Guess, Unread> {
-    let first = guess(path, reader, request, GUESS_EVENTS)?;
+fn first_guess(file: &HistoryFile, reader: &Reader, request: &CheckRequest) -> Result<Guess, Unread> {
+    let first = guess(file, reader, request, GUESS_EVENTS)?;
     match checkers(reader.format, request, &first) {
         Ok(_) => Ok(first),
-        Err(_) => guess(path, reader, request, usize::MAX),
+        Err(_) => guess(file, reader, request, usize::MAX),
     }
 }
 
 /// Guesses the model from the first events, at most `limit`.
-fn guess(path: &Path, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, Unread> {
-    let source = Timed::new(open(path, Some(reader.format))?.source, request.time);
+fn guess(file: &HistoryFile, reader: &Reader, request: &CheckRequest, limit: usize) -> Result<Guess, Unread> {
+    let source = Timed::new(open(file, Some(reader.format))?.source, request.time);
     let (mut guess, mut events) = (Guess::default(), 0);
     let scanned = scan_until(reader, source, Cores::One, |_, entry| {
         guess.observe(&entry.event);
@@ -390,13 +389,13 @@ fn checker(
 
 /// Reads the file again to collect the events that anomalies refer to.
 fn read_named_events(
-    path: &Path,
+    file: &HistoryFile,
     reader: &Reader,
     named: &BTreeSet<usize>,
     shown: &mut NamedEvents<'_>,
 ) -> Result<(), String> {
     let Some(last) = named.last() else { return Ok(()) };
-    let OpenedHistory { source, .. } = open(path, Some(reader.format))?;
+    let OpenedHistory { source, .. } = open(file, Some(reader.format))?;
     if reader.format == Format::Jsonl {
         let picked = jsonl::pick(source, named, |index, entry| shown.add(index, &entry));
         return picked.map_err(|error| error.to_string());

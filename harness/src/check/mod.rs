@@ -6,6 +6,7 @@ pub mod extra_input;
 pub mod fault_results;
 pub(crate) mod limits;
 pub mod original_names;
+pub(crate) mod pipes;
 pub(crate) mod reach;
 pub mod read_ahead;
 pub(crate) mod read_history;

@@ -6,10 +6,8 @@ use cluster::HarnessError;
 use history::formats::{self, Format, Interpreted, Options, Reader, Scanned};
 use history::jsonl::{ReadError, Torn};
 use history::{History, TimedEvent};
-use std::fs::File;
 use std::io::{self, BufRead, Read};
 use std::ops::ControlFlow;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// The number of bytes that are read to detect the format.
@@ -31,8 +29,11 @@ pub struct OpenedHistory<S> {
 ///
 /// # Errors
 /// If it cannot be read, or its format is unknown.
-pub fn open(path: &Path, format: Option<Format>) -> Result<OpenedHistory<impl BufRead + Send>, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
+pub fn open(
+    history: &HistoryFile,
+    format: Option<Format>,
+) -> Result<OpenedHistory<impl BufRead + Send + use<>>, String> {
+    let file = history.open().map_err(|error| error.to_string())?;
     let length = file.metadata().map_or(0, |file| file.len());
     let mut source = formats::open(file).map_err(|error| error.to_string())?;
     let mut head = Vec::new();
@@ -52,9 +53,9 @@ pub fn open(path: &Path, format: Option<Format>) -> Result<OpenedHistory<impl Bu
 const OUT_OF_TIME: &str = "reading it takes longer than --time-budget: raise that";
 
 /// The number of bytes that are read whatever the time limit is, so that a small file always gets to its checkers.
-const FREE_BYTES: usize = 16 << 20;
+pub const FREE_BYTES: usize = 16 << 20;
 
-/// A source that fails after a time, because a small compressed file can expand without bounds.
+/// A source that fails after a time, because a pipe may never end, and a small compressed file can expand without bounds.
 pub struct Timed<S> {
     source: S,
     deadline: Option<Instant>,
@@ -130,7 +131,7 @@ pub fn scan_until(
 #[derive(Debug)]
 pub struct Unread<E = String> {
     pub why: E,
-    /// `TimedOut` or `OutOfMemory` if a budget ended the reading.
+    /// `TimedOut`, `FileTooLarge` or `OutOfMemory` if a limit ended the reading.
     pub kind: io::ErrorKind,
 }
 
@@ -177,24 +178,8 @@ pub fn check_options(format: Format, options: &Options) -> Result<(), String> {
     Err(format!("--initial and --nil-is-unknown apply only to edn, json and log, not to {format}: {why}"))
 }
 
-/// Reads a whole history into memory. Returns it with what the file contains besides events, such as original names;
-/// `None` if it needs more than `bytes`.
-///
-/// # Errors
-/// If it cannot be read.
-pub fn read_whole(
-    source: &HistoryFile,
-    format: Option<Format>,
-    options: &Options,
-    bytes: usize,
-) -> Result<Option<(History, Scanned)>, HarnessError> {
-    let failed = |why: String| HarnessError::new(format!("read {}", source.name), why);
-    let format = open(&source.file, format).map_err(failed)?.format;
-    check_options(format, options).map_err(failed)?;
-    read_with(source, &Reader::new(format, *options), Duration::MAX, bytes).map_err(|unread| unread.why)
-}
-
-/// Reads a whole history into memory like [`read_whole`], with this reader and in at most this time.
+/// Reads a whole history into memory, in at most this time. Returns it with what the file contains besides events, such as
+/// original names; `None` if it needs more than `bytes`.
 ///
 /// # Errors
 /// If it cannot be read.
@@ -206,7 +191,7 @@ pub fn read_with(
 ) -> Result<Option<(History, Scanned)>, Unread<HarnessError>> {
     let failed = |why: Unread| why.doing(format!("read {}", source.name));
     let content =
-        Timed::new(open(&source.file, Some(reader.format)).map_err(|why| failed(why.into()))?.source, time);
+        Timed::new(open(source, Some(reader.format)).map_err(|why| failed(why.into()))?.source, time);
     let (mut history, mut left) = (History::new(), Some(bytes));
     let scanned = read_ahead::scan(reader, content, |line, entry| {
         left = left.and_then(|left| left.checked_sub(checkers::weight(&entry.event)));
@@ -223,6 +208,27 @@ pub fn read_with(
     let scanned = scanned.map_err(|error| failed(error.into()))?.scanned;
     history.set_id_info(scanned.names.id_info());
     Ok(Some((history, scanned)))
+}
+
+/// Reads the history of a run like [`read_with`]. Its checkers need all of it, so it may take most of the available memory, whatever
+/// their budget is.
+///
+/// # Errors
+/// If it cannot be read, or is too large.
+pub fn read_run(
+    source: &HistoryFile,
+    reader: &Reader,
+    time: Duration,
+) -> Result<(History, Scanned), Unread<HarnessError>> {
+    let bytes = linux::cgroup::available_memory().map_or(u64::MAX, |bytes| bytes / 4 * 3);
+    let read = read_with(source, reader, time, usize::try_from(bytes).unwrap_or(usize::MAX))?;
+    read.ok_or_else(|| {
+        let why = format!(
+            "its events need more than {} MiB, which is three quarters of the available memory; `tribunal check --model` needs less",
+            bytes >> 20
+        );
+        Unread { why, kind: io::ErrorKind::FileTooLarge }.doing(format!("read {}", source.name))
+    })
 }
 
 /// Returns a note for the user if the last line of a history was cut off, for example because the run was killed.

@@ -19,7 +19,7 @@ const UNWRITTEN: [&str; 6] = ["phantom", "garbage", "unexpected", "future", "out
 /// # Errors
 /// If the file cannot be opened, the model is unknown, or an option does not apply to the format.
 pub fn reader(source: &HistoryFile, request: &CheckRequest) -> Result<Reader, String> {
-    let opened = open(&source.file, request.format)?;
+    let opened = open(source, request.format)?;
     check_options(opened.format, &request.options)?;
     let mut reader = Reader::new(opened.format, request.options);
     if !request.mapping.is_empty() && !reader.has_records() {
@@ -207,7 +207,7 @@ impl Readings<'_> {
             && checked.analysis.verdict == Verdict::Invalid
         {
             reader.mapping = Some(self.request.mapping.clone());
-            let opened = open(&self.source.file, Some(reader.format)).ok();
+            let opened = open(self.source, Some(reader.format)).ok();
             let whole = opened.and_then(|opened| reader.scan(opened.source, |_, _| Ok(())).ok());
             let whole = whole.unwrap_or_default();
             read.guesses = whole.guesses.into_iter().filter(|_| read.has_unread_fields).collect();

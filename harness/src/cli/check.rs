@@ -2,32 +2,32 @@
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::check_file::{self, CheckRequest, CheckedFile};
-use crate::check::extra_input;
-use crate::check::fault_results;
-use crate::check::read_history::{Unread, read_with, truncation_note};
-use crate::check::{readings, rules};
+use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
+use crate::check::{extra_input, fault_results, pipes, readings, rules};
 use crate::cli::args::CheckArgs;
 use crate::cli::args::mapping::MappingArgs;
 use crate::cli::exit::Exit;
-use crate::cli::terminal;
+use crate::cli::terminal::escape;
 use crate::cli::terminal::progress::ReadProgress;
+use crate::cli::{memory_watch, terminal};
 use crate::recorded::checks_again;
 use crate::report::anomaly_plots;
 use crate::report::page::ReportPage;
 use crate::report::{results, text};
+use crate::store::files;
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::Portable;
-use crate::store::run_directory::{RunDirectory, TestFile};
+use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::catalog::{self, ExtraInput, RequiredInput};
 use checkers::{Budget, Verdict};
 use cluster::HarnessError;
 use history::formats::{Mapping, Options};
 use history::{EventNumber, History, Naming};
 use serde_json::{Value, json};
-use std::fs;
+use std::io::ErrorKind;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Checks the run directories and files in `args`, one after the other. Returns the worst of their exit codes.
@@ -38,18 +38,40 @@ pub fn check(args: &CheckArgs, mapping: &MappingArgs, trusted: bool) -> Exit {
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
     warn_without_effect(args);
+
+    // The worst exit code so far, and the number of files that have one.
+    let progress = Arc::new(Mutex::new((Exit::Valid, 0)));
+    end_before_memory_runs_out(args, Arc::clone(&progress));
+
     let mut worst = Exit::Valid;
-    for path in &args.files {
-        let exit = check_one(args, path).unwrap_or_else(|(error, exit)| {
-            if args.json {
-                let line = json!({"file": path, "error": error.to_string()});
-                worst = worst.combine(terminal::print_result(&format!("{line}\n")));
-            }
-            terminal::fail(&error, exit)
-        });
+    for (path, count) in args.files.iter().zip(1..) {
+        let exit = check_one(args, path).unwrap_or_else(|(error, exit)| fail(args, path, &error, exit));
         worst = worst.combine(exit);
+        *progress.lock().unwrap_or_else(PoisonError::into_inner) = (worst, count);
     }
     worst
+}
+
+/// Prints why a file has no verdict, and returns `exit` or a worse code.
+fn fail(args: &CheckArgs, path: &Path, error: &HarnessError, exit: Exit) -> Exit {
+    let line = args.json.then(|| format!("{}\n", json!({"file": path, "error": error.to_string()})));
+    let printed = line.map_or(Exit::Valid, |line| terminal::print_result(&line));
+    terminal::fail(error, exit).combine(printed)
+}
+
+/// Makes the verdict of all remaining files unknown if the control group runs out of memory.
+fn end_before_memory_runs_out(args: &CheckArgs, progress: Arc<Mutex<(Exit, usize)>>) {
+    let args = args.clone();
+    memory_watch::start(move |why| {
+        // The lock is kept, so that no further file is begun.
+        let progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let (worst, count) = *progress;
+        let unknown = |path: &PathBuf| {
+            fail(&args, path, &HarnessError::new(format!("check {}", path.display()), &why), Exit::Unknown)
+        };
+        let exit = args.files.iter().skip(count).map(unknown).fold(worst, Exit::combine);
+        std::process::exit(exit.code().into());
+    });
 }
 
 /// The command line of `check`, with the mapping that its options describe.
@@ -58,6 +80,12 @@ struct Arguments<'a> {
     mapping: Mapping,
     /// Whether `--trust` was given.
     trusted: bool,
+}
+
+impl Arguments<'_> {
+    fn memory_budget(&self) -> usize {
+        self.memory_budget.unwrap_or_else(analyze::memory_limit_of_machine)
+    }
 }
 
 impl Deref for Arguments<'_> {
@@ -74,9 +102,16 @@ fn usage(error: HarnessError) -> (HarnessError, Exit) {
     (error, Exit::Usage)
 }
 
-/// A file that was not read in time may be fine, so its verdict is unknown.
+/// A file that was not read within its limits may be fine, so its verdict is unknown.
 fn unread(Unread { why, kind }: Unread<HarnessError>) -> (HarnessError, Exit) {
-    (why, if kind == std::io::ErrorKind::TimedOut { Exit::Unknown } else { Exit::Usage })
+    (
+        why,
+        if matches!(kind, ErrorKind::TimedOut | ErrorKind::FileTooLarge) {
+            Exit::Unknown
+        } else {
+            Exit::Usage
+        },
+    )
 }
 
 /// Warns of options that the chosen model does not use. They are no errors, because version 0.1 accepted and ignored them.
@@ -98,7 +133,7 @@ fn check_one(args: &Arguments<'_>, path: &Path) -> CheckResult {
     }
     refuse_portable(path).map_err(usage)?;
 
-    let source = HistoryFile::find(path).map_err(usage)?;
+    let source = pipes::find(path, args.format, args.time_budget).map_err(unread)?;
     // `--format` means a plain history, even if there is a test.json beside it.
     let test = if args.format.is_none() { source.read_test_file().map_err(usage)? } else { None };
     match (&args.model, &args.workload, &args.expect, &test) {
@@ -144,7 +179,7 @@ fn check_run(
     spec: &CheckSpec,
 ) -> CheckResult {
     let request = request(args)?;
-    let (time, bytes) = (request.time, request.bytes);
+    let time = request.time;
     let reader = readings::reader(source, &request);
     let mut reader = reader.map_err(|why| usage(HarnessError::new(format!("read {}", source.name), why)))?;
     // The report of a workload has no place for guesses.
@@ -153,9 +188,13 @@ fn check_run(
             HarnessError::new(format!("check {}", source.name), "--workload reads neither tables nor --map");
         return Err(usage(error.advise("Use --model instead.")));
     }
-    // A run is always read as a whole, regardless of the memory limit for checking.
-    let read = read_with(source, &reader, time, usize::MAX).map_err(unread)?;
-    let (history, scanned) = read.unwrap_or_default();
+    if let Some(run) = source.run.as_ref().filter(|_| test.is_some()) {
+        run.vet(&[CHECKS_FILE]).map_err(usage)?;
+    }
+
+    let (history, scanned) = read_run(source, &reader, time).map_err(unread)?;
+    // Less memory is available now.
+    let bytes = args.memory_budget();
     let torn = truncation_note(&scanned, reader.format);
     scanned.warnings.iter().for_each(|warning| terminal::warn(warning));
     let naming = Arc::new(Naming { names: scanned.names, events: scanned.labels });
@@ -186,7 +225,11 @@ fn check_run(
             (_, true) => terminal::print_result(&format!("{}\n", run_line(source, spec, &analysis))),
             (Some(test), false) => {
                 let directory = source.file.parent().unwrap_or(&source.file);
-                terminal::print_result(&(headline + &text::summary(&analysis, test, directory)))
+                let summary = match other_check(args, directory, test) {
+                    Some(words) => text::summary_of_other_check(&analysis, test, directory, &words),
+                    None => text::summary(&analysis, test, directory),
+                };
+                terminal::print_result(&(headline + &summary))
             }
             (None, false) => terminal::print_result(&(headline + &text::analysis(&analysis))),
         };
@@ -195,16 +238,46 @@ fn check_run(
     })
 }
 
+/// Returns the arguments that repeat this check of the run in `directory`; `None` if it checks what the test did.
+fn other_check(args: &Arguments<'_>, directory: &Path, test: &TestFile) -> Option<Vec<String>> {
+    let is_same = match &args.workload {
+        Some(workload) => *workload == test.workload && args.expect == test.expect,
+        None => args.model.is_none() && (args.expect.is_none() || args.expect == test.expect),
+    };
+    if is_same {
+        return None;
+    }
+
+    // The next run moves the link `latest`.
+    let target = directory.read_link().ok().filter(|_| directory.ends_with("latest"));
+    let directory = target.map_or_else(|| directory.to_owned(), |target| directory.with_file_name(target));
+    let path = Some(directory.display().to_string()).filter(|path| !path.is_empty());
+
+    let mut words = vec!["check".to_owned(), path.unwrap_or_else(|| ".".to_owned())];
+    let records = args.records.as_ref().map(|file| file.display().to_string());
+    for (flag, value) in [
+        ("--workload", &args.workload),
+        ("--model", &args.model),
+        ("--expect", &args.expect),
+        ("--records", &records),
+    ] {
+        words.extend(value.iter().flat_map(|value| [flag.to_owned(), value.clone()]));
+    }
+    words.extend(args.trusted.then(|| "--trust".to_owned()));
+    Some(words)
+}
+
 /// Writes the results into the run directory, unless that would replace a decided verdict by `unknown`, for example
 /// because of a smaller budget. The page of a run is drawn again only if the verdict is new.
 fn keep_verdict(run: &RunDirectory, test: &TestFile, analysis: &Analysis, history: &History) {
-    let before = fs::read(run.path.join("verdict.json")).ok();
+    let before = files::read(&run.path, "verdict.json").ok();
     let before: Option<Value> = before.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let before = before.map(|before| before["verdict"].clone()).unwrap_or_default();
     let written = if analysis.verdict == Verdict::Unknown && (before == "valid" || before == "invalid") {
         terminal::warn("verdict.json keeps the earlier verdict: this check ended with unknown");
         return;
-    } else if before == analysis.verdict.to_string().as_str() && run.path.join(results::PAGE).exists() {
+    } else if before == analysis.verdict.to_string().as_str() && files::open(&run.path, results::PAGE).is_ok()
+    {
         run.write_json("verdict.json", analysis)
     } else {
         results::write(run, test, analysis, history)
@@ -227,7 +300,9 @@ fn check_logs(args: &Arguments<'_>, path: &Path) -> CheckResult {
 
 /// Builds the request from the command line.
 fn request(args: &Arguments<'_>) -> Result<CheckRequest, (HarnessError, Exit)> {
-    let records = args.records.as_deref().map(extra_input::read_records).transpose().map_err(usage)?;
+    let (time, bytes) = (args.time_budget, args.memory_budget());
+    let records = args.records.as_deref().map(|path| extra_input::read_records(path, time, bytes));
+    let records = records.transpose().map_err(usage)?;
     Ok(CheckRequest {
         format: args.format,
         model: args.model.clone(),
@@ -239,8 +314,8 @@ fn request(args: &Arguments<'_>) -> Result<CheckRequest, (HarnessError, Exit)> {
             logs: Vec::new(),
             pattern: args.pattern.clone(),
         },
-        time: args.time_budget,
-        bytes: args.memory_budget.unwrap_or_else(analyze::memory_limit_of_machine),
+        time,
+        bytes,
     })
 }
 
@@ -341,30 +416,33 @@ fn explain(
         Some(history) => anomaly_plots::draw(&analysis.reports, history, directory, &format!("{name}-")),
         None => Ok(Vec::new()),
     };
-    let text = text::explanation(analysis, &drawn.map_err(failed)?);
-    let file: PathBuf = directory.join(format!("{name}.txt"));
-    let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, text));
-    written.map_err(|error| failed(HarnessError::new(format!("write {}", file.display()), error)))?;
-    match history {
-        Some(history) => write_page(source, analysis, &history, &file.with_extension("html")).map_err(failed),
-        // The text has everything else.
-        None => Ok(()),
-    }
+    let write = |file: String, text: std::io::Result<String>| {
+        let written = files::create_directory(directory, "")
+            .and(text)
+            .and_then(|text| files::replace(directory, &file, text));
+        written.map_err(|error| {
+            failed(HarnessError::new(format!("write {}", directory.join(file).display()), error))
+        })
+    };
+
+    // Users print this file, also in CI.
+    let text = escape::escaped(&text::explanation(analysis, &drawn.map_err(failed)?), false);
+    write(format!("{name}.txt"), Ok(text))?;
+
+    // Without the history, the text has everything else.
+    let Some(history) = history else { return Ok(()) };
+    let analysis = Analysis { faults: fault_results::fault_attempts(&history), ..analysis.clone() };
+    write(format!("{name}.html"), page(args, source).map_err(failed)?.render(&analysis, &history))
 }
 
-/// Writes the page of a history.
-fn write_page(
-    source: &HistoryFile,
-    analysis: &Analysis,
-    history: &History,
-    path: &Path,
-) -> Result<(), HarnessError> {
-    let page = match (&source.run, source.read_test_file()?) {
-        (Some(run), Some(test)) => results::page(run, &test),
-        _ => ReportPage { title: source.name.clone(), ..ReportPage::default() },
+/// Returns what the page of a history shows besides its events and its verdict.
+fn page(args: &Arguments<'_>, source: &HistoryFile) -> Result<ReportPage, HarnessError> {
+    let (Some(run), Some(test)) = (&source.run, source.read_test_file()?) else {
+        return Ok(ReportPage { title: source.name.clone(), ..ReportPage::default() });
     };
-    let faults = fault_results::fault_attempts(history);
-    let text = page.render(&Analysis { faults, ..analysis.clone() }, history);
-    text.and_then(|text| fs::write(path, text))
-        .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
+
+    Ok(match other_check(args, &run.path, &test) {
+        Some(reproduce) => results::page(run, &TestFile { reproduce, expect: args.expect.clone(), ..test }),
+        None => results::page(run, &test),
+    })
 }

@@ -42,6 +42,17 @@ impl Exit {
             Conclusion::Invalid => Exit::Invalid,
         }
     }
+
+    /// Returns the number with which the process exits.
+    pub(crate) fn code(self) -> u8 {
+        match self {
+            Exit::Valid => 0,
+            Exit::Invalid => 1,
+            Exit::Unknown => 2,
+            Exit::Usage => 254,
+            Exit::Harness => 255,
+        }
+    }
 }
 
 impl From<Verdict> for Exit {
@@ -56,12 +67,6 @@ impl From<Verdict> for Exit {
 
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> ExitCode {
-        ExitCode::from(match exit {
-            Exit::Valid => 0,
-            Exit::Invalid => 1,
-            Exit::Unknown => 2,
-            Exit::Usage => 254,
-            Exit::Harness => 255,
-        })
+        ExitCode::from(exit.code())
     }
 }

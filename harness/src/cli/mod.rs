@@ -13,6 +13,7 @@ pub mod exit;
 mod generate;
 mod list;
 mod maelstrom;
+mod memory_watch;
 mod pod;
 mod replay;
 mod runs;

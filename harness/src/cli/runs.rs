@@ -15,6 +15,7 @@ use std::fs;
 /// Prints the runs that `args` selects, the newest first, or deletes them. Returns `Exit::Usage` if the runs cannot be read,
 /// `Exit::Harness` if they cannot be printed or one cannot be deleted, and otherwise `Exit::Valid`.
 pub fn runs(args: &RunsArgs) -> Exit {
+    terminal::start_logging();
     let done = find(args).and_then(|runs| {
         if args.delete {
             return Ok(delete(&runs));

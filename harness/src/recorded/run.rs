@@ -4,19 +4,23 @@
 use super::trust::{self, Consent};
 use crate::backends::Disks;
 use crate::check::analyze;
-use crate::spec::TestSpec;
+use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
+use crate::spec::{TestSpec, operations};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
-use crate::store::run_directory::{DEFINITION_FILE, RunDirectory, TestFile};
-use crate::store::seal;
+use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
+use crate::store::{files, seal};
 use cluster::HarnessError;
 use history::{FaultKind, History};
 use linux::disk::internal::DiskModel;
 use serde_json::Value;
-use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
+
+/// The files of a run that say what to repeat.
+const INPUTS: [&str; 6] =
+    [PLAN_FILE, NEMESIS_FILE, operations::FILE, DEFINITION_FILE, CHECKS_FILE, maelstrom::ENVIRONMENT_FILE];
 
 /// A recorded run that was opened to be repeated.
 pub struct RecordedRun {
@@ -64,7 +68,7 @@ impl RecordedRun {
     /// # Errors
     /// If it cannot be read.
     pub fn history(&self) -> Result<History, HarnessError> {
-        Ok(analyze::read(&self.run_directory.history_path())?.0)
+        Ok(analyze::read_recorded(&self.run_directory)?.0)
     }
 
     /// Returns a warning if the run will be repeated without the files that were beside its definition.
@@ -90,6 +94,8 @@ impl RecordedRun {
         let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
         let run = source.run.clone().ok_or_else(|| failed("it is not a run of `tribunal test`"))?;
         let test = run.read_test_file()?.ok_or_else(|| failed("there is no test.json beside its history"))?;
+        // These are read by their paths later, like files that the user names.
+        run.vet(&INPUTS)?;
 
         // Early versions recorded only the command line.
         let spec = test.spec().map_or_else(|| syntax.outline(&test.reproduce), Ok).map_err(|why| match test.reproduce.is_empty() {
@@ -108,7 +114,7 @@ impl RecordedRun {
             spec.disk_model.get_or_insert(DiskModel::Posix);
         }
 
-        let verdict = fs::read(run.path.join("verdict.json")).ok();
+        let verdict = files::optional(files::read(&run.path, "verdict.json"));
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));
         Ok(RecordedRun { run_directory: run, test, spec, digest, missing_definition, unpacked })

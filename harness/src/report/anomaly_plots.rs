@@ -1,9 +1,9 @@
 //! Plots each anomaly into an SVG file, and cycles of transactions also into a file for Graphviz.
 
+use crate::store::files;
 use checkers::Report;
 use cluster::HarnessError;
 use history::History;
-use std::fs;
 use std::path::Path;
 
 /// The maximum number of plots of one check; all anomalies are described in text.
@@ -31,9 +31,13 @@ pub fn draw(
             anomaly.name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
         let file = format!("{name}{}-{kind}.svg", place + 1);
         let path = directory.join(&file);
-        fs::create_dir_all(directory)
-            .and_then(|()| fs::write(&path, anomaly.svg(history)))
-            .and_then(|()| anomaly.dot().map_or(Ok(()), |dot| fs::write(path.with_extension("dot"), dot)))
+        files::create_directory(directory, "")
+            .and_then(|_| files::replace(directory, &file, anomaly.svg(history)))
+            .and_then(|()| {
+                anomaly.dot().map_or(Ok(()), |dot| {
+                    files::replace(directory, Path::new(&file).with_extension("dot"), dot)
+                })
+            })
             .map_err(|error| HarnessError::new(format!("draw {}", path.display()), error))?;
         drawn.push((report, number, file));
     }

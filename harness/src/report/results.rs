@@ -4,12 +4,13 @@ use crate::check::analyze::Analysis;
 use crate::report::page::ReportPage;
 use crate::report::{junit, text};
 use crate::spec::command;
-use crate::store::clocks;
 use crate::store::observations::Observations;
 use crate::store::run_directory::{RunDirectory, TestFile};
+use crate::store::{clocks, files};
 use cluster::HarnessError;
 use history::History;
 use std::fs;
+use std::path::PathBuf;
 
 /// The name of the report page in the run directory.
 pub const PAGE: &str = "report.html";
@@ -121,12 +122,18 @@ fn readable(started: &str) -> String {
 /// # Errors
 /// If a directory cannot be deleted.
 pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
-    let nodes = fs::read_dir(run.path.join("nodes")).into_iter().flatten().flatten();
-    let of_node = |node: fs::DirEntry| {
-        ["data"].into_iter().chain(agent::DataDirectory::SNAPSHOTS).map(move |name| node.path().join(name))
+    let nodes = files::list(&run.path, "nodes").into_iter().flatten();
+    let of_node = |node: PathBuf| {
+        ["data"].into_iter().chain(agent::DataDirectory::SNAPSHOTS).map(move |name| node.join(name))
     };
+    let is_inside = |name: &PathBuf| files::metadata(&run.path, name).is_ok_and(|found| found.is_dir());
 
-    for data in nodes.flat_map(of_node).filter(|data| data.is_dir() && !data.is_symlink()) {
+    for data in nodes
+        .flat_map(of_node)
+        .filter(is_inside)
+        .map(|name| run.path.join(name))
+        .filter(|data| !data.is_symlink())
+    {
         fs::remove_dir_all(&data)
             .map_err(|error| HarnessError::new(format!("delete {}", data.display()), error))?;
     }

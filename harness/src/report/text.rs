@@ -62,12 +62,7 @@ pub fn node_names(file: &TestFile) -> Option<String> {
 
 /// Returns the result of a run of `tribunal test`, whose run directory is `path`.
 pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
-    let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
-    page += &fault_coverage::reasons(analysis, file);
-    page.extend(extension(analysis, file));
-    for (kind, why) in file.missing_faults() {
-        let _ = writeln!(page, "missing:    {kind}: {why}");
-    }
+    let mut page = result_of_run(analysis, file);
     if !file.reproduce.is_empty() {
         let _ = writeln!(page, "reproduce:  tribunal {}", command::quote_for_shell(&file.reproduce));
     }
@@ -82,6 +77,23 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
         let _ = writeln!(page, "report:     {}", drawn.display());
     }
     let _ = writeln!(page, "stored in:  {}", path.display());
+    page
+}
+
+/// Returns the result of checking the run in `path` for something else than its test did. `words` are the arguments of that
+/// check: the command and the page of the test would show another verdict.
+pub fn summary_of_other_check(analysis: &Analysis, file: &TestFile, path: &Path, words: &[String]) -> String {
+    let (result, command) = (result_of_run(analysis, file), command::quote_for_shell(words));
+    format!("{result}reproduce:  tribunal {command}\nstored in:  {}\n", path.display())
+}
+
+fn result_of_run(analysis: &Analysis, file: &TestFile) -> String {
+    let mut page = summary_text(analysis, &fault_coverage::verdict_suffix(analysis, file));
+    page += &fault_coverage::reasons(analysis, file);
+    page.extend(extension(analysis, file));
+    for (kind, why) in file.missing_faults() {
+        let _ = writeln!(page, "missing:    {kind}: {why}");
+    }
     page
 }
 

@@ -1,7 +1,7 @@
 //! Runs a whole test in memory, without files or terminal. For tests and benchmarks.
 
 use crate::backends::SPARES;
-use crate::check::analyze::{Analysis, CheckSpec, DEFAULT_MEMORY_LIMIT, analyze_history};
+use crate::check::analyze::{Analysis, CheckSpec, analyze_history, memory_limit_of_run};
 use crate::run::{Run, RunConfig, RunSummary};
 use cluster::{Abilities, Cluster, HarnessError};
 use history::{FaultKind, History, Rng, jsonl};
@@ -157,7 +157,7 @@ impl Trial {
         let workload = self.workload.to_owned();
         let expect = self.level().map(str::to_owned);
         let spec = CheckSpec { workload, expect, nemesis, check_coverage: true, check_invariants: true };
-        analyze_history(&result.history, &spec, Duration::from_secs(60), DEFAULT_MEMORY_LIMIT)
+        analyze_history(&result.history, &spec, Duration::from_secs(60), memory_limit_of_run())
     }
 }
 

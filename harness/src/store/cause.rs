@@ -1,8 +1,8 @@
 //! `cause.json`: how likely the anomaly of a run was at several of its moments.
 
+use super::files;
 use history::Time;
 use serde::{Deserialize, Serialize};
-use std::fs;
 use std::path::Path;
 
 /// The name of the file in the run directory.
@@ -37,7 +37,7 @@ impl Moment {
 impl Cause {
     /// Reads the file of a run; `None` if it is missing or damaged, since it only illustrates the history.
     pub fn read(run: &Path) -> Option<Cause> {
-        serde_json::from_slice(&fs::read(run.join(FILE)).ok()?).ok()
+        serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()
     }
 
     /// Returns the two neighbouring moments between which the chance rises most, if it rises by more than a quarter. Less would

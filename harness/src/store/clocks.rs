@@ -2,11 +2,12 @@
 //!
 //! They are not part of the history: no checker uses them, and their number does not affect its digest.
 
+use super::files;
 use cluster::{ClockReading, HarnessError};
 use history::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{LineWriter, Write};
 use std::path::{Path, PathBuf};
 
@@ -30,7 +31,7 @@ pub struct ClockRecord {
 /// Writes the clock readings of a run to `clocks.jsonl`. The file is created when the first reading is written.
 #[derive(Debug)]
 pub struct ClockWriter {
-    path: PathBuf,
+    run: PathBuf,
     file: Option<LineWriter<File>>,
     last: BTreeMap<NodeId, Time>,
 }
@@ -38,7 +39,7 @@ pub struct ClockWriter {
 impl ClockWriter {
     /// Creates a writer for the run in the directory `run`.
     pub fn of(run: &Path) -> ClockWriter {
-        ClockWriter { path: run.join(FILE), file: None, last: BTreeMap::new() }
+        ClockWriter { run: run.to_owned(), file: None, last: BTreeMap::new() }
     }
 
     /// Writes these readings. One with the same time as the node's previous reading is that reading again, and is skipped.
@@ -54,11 +55,12 @@ impl ClockWriter {
             let row = serde_json::to_string(&ClockRecord { time, node, ahead_ns, within_ns });
             let written = row.map_err(std::io::Error::other).and_then(|row| {
                 if self.file.is_none() {
-                    self.file = Some(LineWriter::new(File::create(&self.path)?));
+                    self.file = Some(LineWriter::new(files::create(&self.run, FILE)?));
                 }
                 self.file.iter_mut().try_for_each(|file| writeln!(file, "{row}"))
             });
-            written.map_err(|why| HarnessError::new(format!("write {}", self.path.display()), why))?;
+            written
+                .map_err(|why| HarnessError::new(format!("write {}", self.run.join(FILE).display()), why))?;
         }
         Ok(())
     }
@@ -67,7 +69,7 @@ impl ClockWriter {
 /// Reads the clock readings in the run directory `run`; there are none if the file does not exist. Lines that cannot be parsed
 /// are skipped, such as an incomplete last one.
 pub fn read(run: &Path) -> Vec<ClockRecord> {
-    let text = fs::read_to_string(run.join(FILE)).unwrap_or_default();
+    let text = files::optional(files::read_text(run, FILE)).unwrap_or_default();
     text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The history has the same evidence as sentences. No checker reads this file, and it does not affect the digest.
 
+use super::files;
 use history::internal::{Fact, Fault};
 use serde::Serialize;
 use std::fs::File;
@@ -23,7 +24,7 @@ struct Line<'a> {
 
 /// Returns the facts with this name in the evidence of all repairs of a run, each with the `index` of its event.
 pub fn read_repairs(run: &Path, name: &str) -> Vec<serde_json::Value> {
-    let text = std::fs::read_to_string(run.join(FILE)).unwrap_or_default();
+    let text = files::optional(files::read_text(run, FILE)).unwrap_or_default();
     let lines = text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
     let mut found = Vec::new();
     for line in lines.filter(|line| line["repair"] == true) {
@@ -38,7 +39,7 @@ pub fn read_repairs(run: &Path, name: &str) -> Vec<serde_json::Value> {
 
 /// Writes `evidence.jsonl`. The file is created with its first line.
 pub struct EvidenceWriter {
-    path: PathBuf,
+    run: PathBuf,
     file: Option<File>,
     has_failed: bool,
 }
@@ -46,7 +47,7 @@ pub struct EvidenceWriter {
 impl EvidenceWriter {
     /// Creates a writer for the run in the directory `run`.
     pub fn of(run: &Path) -> EvidenceWriter {
-        EvidenceWriter { path: run.join(FILE), file: None, has_failed: false }
+        EvidenceWriter { run: run.to_owned(), file: None, has_failed: false }
     }
 
     /// Records what shows the effect of a fault or a repair, whose result is the event `index`.
@@ -58,7 +59,7 @@ impl EvidenceWriter {
         // An error must not end the run: a repair may be waiting, and the verdict does not need this file.
         let kind = fault.kind();
         if let Err(error) = self.write(&Line { index, kind: kind.name(), repair: fault.is_repair(), facts }) {
-            tracing::warn!("{} is incomplete: {error}", self.path.display());
+            tracing::warn!("{} is incomplete: {error}", self.run.join(FILE).display());
             self.has_failed = true;
         }
     }
@@ -69,7 +70,7 @@ impl EvidenceWriter {
 
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(File::create(&self.path)?),
+            none => none.insert(files::create(&self.run, FILE)?),
         };
         file.write_all(&bytes)
     }

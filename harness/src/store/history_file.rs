@@ -1,15 +1,15 @@
-//! Finds the history to check: in a run directory, a Jepsen store, a file or a pipe.
+//! Finds the history to check: in a run directory, a Jepsen store or a file.
 
-use crate::store::run_directory::{RunDirectory, TestFile};
+use crate::store::files;
+use crate::store::run_directory::{HISTORY_FILE, RunDirectory, TestFile};
 use cluster::HarnessError;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileTypeExt;
+use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
-use tempfile::TempPath;
 
 /// The history files of a directory, in order of preference: first those of Tribunal, then those of Jepsen.
-const HISTORIES: [&str; 5] = ["history.jsonl", "history.edn", "history.json", "history.txt", "jepsen.log"];
+const HISTORIES: [&str; 5] = [HISTORY_FILE, "history.edn", "history.json", "history.txt", "jepsen.log"];
 /// The file name extensions of supported compression formats.
 const PACKED: [&str; 3] = ["", ".gz", ".zst"];
 
@@ -22,68 +22,94 @@ pub struct HistoryFile {
     pub file: PathBuf,
     /// The run directory of Tribunal, if the history belongs to one.
     pub run: Option<RunDirectory>,
-    /// The temporary copy of a pipe, deleted on drop.
-    _copy: Option<TempPath>,
+    origin: Origin,
+}
+
+/// How Tribunal came to a history file.
+#[derive(Debug)]
+enum Origin {
+    /// The user has named the file itself, which may be a link.
+    Named,
+    /// It was found in a directory, which it must not leave.
+    Found,
+    /// It is the copy of a pipe, and exists as long as it is open.
+    Copy { _open: File },
 }
 
 impl HistoryFile {
-    /// Finds the history that `argument` names: a file or pipe, a run directory of Tribunal or Jepsen, a directory of runs (for
-    /// the latest run), or `-` for standard input.
+    /// Finds the history that `argument` names: a file, a run directory of Tribunal or Jepsen, or a directory of runs (for the
+    /// latest run).
     ///
     /// # Errors
     /// If there is no history, or it cannot be read.
     pub fn find(argument: &Path) -> Result<HistoryFile, HarnessError> {
         let failed = |error: io::Error| HarnessError::new(format!("check {}", argument.display()), error);
-        if argument.as_os_str() == "-" {
-            return HistoryFile::copied("standard input", io::stdin().lock()).map_err(failed);
+        match argument.metadata().map_err(failed)?.is_dir() {
+            true => HistoryFile::within(argument),
+            false => Ok(HistoryFile::at(argument.to_owned())),
         }
-        let found = argument.metadata().map_err(failed)?;
-        if found.is_dir() {
-            return HistoryFile::within(argument);
-        }
-        let kind = found.file_type();
-        if kind.is_fifo() || kind.is_char_device() || kind.is_socket() {
-            let copied = |pipe| HistoryFile::copied(&argument.to_string_lossy(), pipe);
-            return File::open(argument).and_then(copied).map_err(failed);
-        }
-        Ok(HistoryFile::at(argument.to_owned()))
     }
 
-    /// Returns `file` as the history to check, without opening it.
+    /// Returns a file that the user has named, without opening it.
     pub fn at(file: PathBuf) -> HistoryFile {
         // A test.json describes only the history.jsonl beside it.
         let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let is_own_history = PACKED.iter().any(|packed| name == format!("{}{packed}", HISTORIES[0]));
         let directory = file.parent().filter(|_| is_own_history);
         let run = directory.map(|path| RunDirectory { path: path.to_owned() });
-        HistoryFile { name: file.display().to_string(), file, run, _copy: None }
+        HistoryFile { name: file.display().to_string(), file, run, origin: Origin::Named }
     }
 
-    /// Copies a pipe, which can be read only once; checking reads two or three times.
-    fn copied(name: &str, mut pipe: impl io::Read) -> io::Result<HistoryFile> {
-        let mut copy = tempfile::NamedTempFile::new()?;
-        io::copy(&mut pipe, &mut copy)?;
-        let copy = copy.into_temp_path();
-        Ok(HistoryFile { name: name.to_owned(), file: copy.to_path_buf(), run: None, _copy: Some(copy) })
+    /// Returns a history that was found in its directory, without opening it.
+    pub fn found(file: PathBuf) -> HistoryFile {
+        HistoryFile { origin: Origin::Found, ..HistoryFile::at(file) }
+    }
+
+    /// Returns the history in a temporary file that has no name.
+    pub fn of_copy(name: &str, copy: File) -> HistoryFile {
+        // Opening this path gives each reader a position of its own.
+        let file = format!("/proc/self/fd/{}", copy.as_raw_fd()).into();
+        HistoryFile { name: name.to_owned(), file, run: None, origin: Origin::Copy { _open: copy } }
+    }
+
+    /// Opens the file at its beginning.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn open(&self) -> io::Result<File> {
+        match (&self.origin, self.file.parent().zip(self.file.file_name())) {
+            (Origin::Found, Some((directory, name))) => files::open_large(directory, name),
+            _ => files::open_named(&self.file),
+        }
     }
 
     /// Finds the history in a run directory of Tribunal or Jepsen, or in the latest run of a store.
     fn within(directory: &Path) -> Result<HistoryFile, HarnessError> {
-        let names = HISTORIES.iter().flat_map(|name| PACKED.map(|packed| format!("{name}{packed}")));
-        let mut files = names.map(|name| directory.join(name));
-        if let Some(file) = files.find(|file| file.is_file()) {
-            let source = HistoryFile::at(file);
+        let failed = |why: String| HarnessError::new(format!("check {}", directory.display()), why);
+        let look = |name: &str| match files::metadata(directory, name) {
+            Err(error) if files::is_refusal(&error) => Err(failed(error.to_string())
+                .advise(format!("If you trust it, name {} itself.", directory.join(name).display()))),
+            found => Ok(found.ok()),
+        };
+
+        for name in HISTORIES.iter().flat_map(|name| PACKED.map(|packed| format!("{name}{packed}"))) {
+            if look(&name)?.is_none_or(|found| found.is_dir()) {
+                continue;
+            }
+            let source = HistoryFile::found(directory.join(name));
+            source.open().map_err(|error| failed(error.to_string()))?;
+
             // A run of Tribunal is named by its directory; otherwise the name shows which file was read.
             let name = source.run.as_ref().map(|run| run.path.display().to_string());
             return Ok(HistoryFile { name: name.unwrap_or(source.name), ..source });
         }
+
         let latest = directory.join("latest");
-        if latest.is_dir() && !latest.join("latest").is_dir() {
+        if look("latest")?.is_some_and(|found| found.is_dir()) && !latest.join("latest").is_dir() {
             return HistoryFile::within(&latest);
         }
         let why = format!("it contains no history: none of {}, compressed or not", HISTORIES.join(", "));
-        Err(HarnessError::new(format!("check {}", directory.display()), why)
-            .advise("Give the directory of one run, or the history file."))
+        Err(failed(why).advise("Give the directory of one run, or the history file."))
     }
 
     /// Returns the configuration of the run, if there is a test.json.
@@ -117,15 +143,5 @@ mod tests {
         fs::write(path.join("latest/history.jsonl.zst"), "").unwrap();
         assert_eq!(found(path), ("latest/history.jsonl.zst".into(), true));
         assert!(HistoryFile::find(&path.join("gone")).unwrap_err().to_string().contains("No such file"));
-    }
-
-    #[test]
-    fn a_pipe_is_copied_completely() {
-        let bytes: Vec<u8> = (0..1_000_000_u32).flat_map(u32::to_le_bytes).collect();
-        let source = HistoryFile::copied("pipe", &bytes[..]).unwrap();
-        assert!(fs::read(&source.file).unwrap() == bytes);
-        let copy = source.file.clone();
-        drop(source);
-        assert!(!copy.exists());
     }
 }

@@ -90,7 +90,8 @@ impl HistorySink {
         let directory = TempDir::with_prefix("tribunal-run-").map_err(failed)?;
         let copy = RunDirectory { path: directory.path().to_owned() };
 
-        self.with_contents(|text| io::copy(text, &mut File::create(copy.history_path())?)).map_err(failed)?;
+        let mut history = copy.create_history()?;
+        self.with_contents(|text| io::copy(text, &mut history)).map_err(failed)?;
         copy.write_json("test.json", test)?;
         copy.write_json(CHECKS_FILE, &checks)?;
         Ok(directory.keep())

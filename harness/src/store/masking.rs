@@ -1,7 +1,7 @@
 //! Removes secrets from the files of a run, once its nodes have stopped and its checks have read them as they were.
 
-use super::evidence;
 use super::run_directory::RunDirectory;
+use super::{evidence, files};
 use crate::spec::secrets::{MASK, Secrets};
 use cluster::HarnessError;
 use history::jsonl;
@@ -62,7 +62,7 @@ pub fn mask(run: &RunDirectory, secrets: &Secrets) -> Result<bool, HarnessError>
 pub fn has_changed_evidence(run: &RunDirectory) -> bool {
     let is_evidence =
         |name: &str| name == "history.jsonl" || name.ends_with("/node.log") || name.contains("/assertions/");
-    fs::read_to_string(run.path.join(FILE)).is_ok_and(|list| list.lines().any(is_evidence))
+    files::read_text(&run.path, FILE).is_ok_and(|list| list.lines().any(is_evidence))
 }
 
 /// Collects the regular files at or below `path`. Links and mounts lead to files that are not those of the run.

@@ -3,6 +3,7 @@
 pub(crate) mod cause;
 pub mod clocks;
 pub(crate) mod evidence;
+pub(crate) mod files;
 pub mod history_file;
 pub(crate) mod history_sink;
 pub(crate) mod masking;

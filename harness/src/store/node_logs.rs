@@ -2,16 +2,16 @@
 
 pub(super) mod sizes;
 
+use super::files;
 use history::{NodeId, Time};
 use jiff::civil;
 use jiff::tz::{Offset, TimeZone};
 use regex::{Captures, Regex};
 use sizes::LogSizes;
 use std::collections::VecDeque;
-use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The largest number of lines of one node, and the largest number of bytes of a line.
 const MAX_LINES: usize = 2_000;
@@ -39,17 +39,11 @@ pub struct LogLine {
 pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<LogLine> {
     let timestamps = Timestamps::new();
     let mut lines = Vec::new();
-    for entry in fs::read_dir(run.join("nodes")).into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let Some(Ok(node)) = name.to_str().map(str::parse) else { continue };
-        // In a downloaded run, a link could put any file of this machine into the page.
-        let is_inside =
-            |log: &PathBuf| run.canonicalize().is_ok_and(|run| log.starts_with(run)) && log.is_file();
+    for folder in files::optional(files::list(run, "nodes")).unwrap_or_default() {
+        let Some(node) = folder.file_name().and_then(|name| name.to_str()?.parse().ok()) else { continue };
         for name in ["node.log", "events.log"] {
-            let log = entry.path().join(name).canonicalize().ok().filter(is_inside);
-            let Some(Ok(file)) = log.as_ref().map(File::open) else { continue };
-            let sizes =
-                log.as_deref().filter(|_| name == "node.log").map(LogSizes::beside).unwrap_or_default();
+            let Some(file) = files::optional(files::open(run, folder.join(name))) else { continue };
+            let sizes = if name == "node.log" { LogSizes::read(run, &folder) } else { LogSizes::default() };
             lines.extend(read_log((BufReader::new(file), &sizes), node, epoch_ns, period, &timestamps));
         }
     }
@@ -60,10 +54,10 @@ pub fn read(run: &Path, epoch_ns: i64, period: &RangeInclusive<Time>) -> Vec<Log
 /// Reads the log of a node once, and returns for each of the `moments` the last lines that it logged until then.
 pub fn last_lines(run: &Path, epoch_ns: i64, node: NodeId, moments: &[Time]) -> Vec<Vec<LogLine>> {
     let mut last = vec![Vec::new(); moments.len()];
-    let log = run.join(format!("nodes/n{}/node.log", node.0));
-    let Ok(file) = File::open(&log) else { return last };
+    let folder = sizes::folder(node);
+    let Some(file) = files::optional(files::open(run, folder.join("node.log"))) else { return last };
     for_each_line(
-        (BufReader::new(file), &LogSizes::beside(&log)),
+        (BufReader::new(file), &LogSizes::read(run, &folder)),
         node,
         epoch_ns,
         &Timestamps::new(),
@@ -191,6 +185,7 @@ fn zone(found: &Captures<'_>) -> Option<TimeZone> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn times_of_common_servers_are_found() {

@@ -4,12 +4,12 @@
 
 use crate::store::clocks::ClockWriter;
 use crate::store::evidence::EvidenceWriter;
+use crate::store::files;
 use crate::store::node_logs::sizes::SizeWriter;
 use cluster::{Cluster, HarnessError, ResourceUsage, SentMessage};
 use history::{MessageKind, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -152,7 +152,7 @@ impl Observations {
     /// Reads `observations.json` in the directory `run`. The result is empty if the file is missing or damaged, since
     /// it only illustrates the history.
     pub fn read(run: &Path) -> Observations {
-        let bytes = fs::read(run.join(FILE)).unwrap_or_default();
+        let bytes = files::optional(files::read(run, FILE)).unwrap_or_default();
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
 }

@@ -1,5 +1,6 @@
 //! `bug.tribunal`: a run as one file, for a bug report.
 
+use super::files;
 use super::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory};
 use crate::backends::interface::Words;
 use crate::spec::faults::NEMESIS_FILE;
@@ -59,12 +60,13 @@ impl Portable {
     pub fn of(run: &RunDirectory, system: &str) -> Result<Portable, HarnessError> {
         let mut files = BTreeMap::new();
         for name in FILES.into_iter().chain(is_path(system).then_some(DEFINITION_FILE)) {
-            let path = run.path.join(name);
-            if path.exists() {
-                let text = fs::read_to_string(&path)
-                    .map_err(|error| HarnessError::new(format!("read {}", path.display()), error))?;
-                files.insert(name.to_owned(), text);
-            }
+            let text = match files::read_text(&run.path, name) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                read => read.map_err(|error| {
+                    HarnessError::new(format!("read {}", run.path.join(name).display()), error)
+                })?,
+            };
+            files.insert(name.to_owned(), text);
         }
         if let Some(text) = files.get_mut("test.json") {
             *text = without_own_programs(text)?;
@@ -90,7 +92,9 @@ impl Portable {
     /// If it cannot be read, or has another version.
     pub fn read(path: &Path) -> Result<Option<Portable>, HarnessError> {
         let failed = |why: String| HarnessError::new(format!("unpack {}", path.display()), why);
-        let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let bytes = files::open_named(path)
+            .and_then(|file| files::read_all(&file))
+            .map_err(|error| failed(error.to_string()))?;
         match serde_json::from_slice::<Portable>(&bytes).ok() {
             Some(Portable { version, .. }) if version != 1 => {
                 Err(failed(format!("its format has version {version}; this version of Tribunal reads 1")))
@@ -119,7 +123,7 @@ impl Portable {
         let directory = TempDir::with_prefix(UNPACKED)?;
         // Other names could lead out of the directory.
         for (name, text) in self.files.iter().filter(|(name, _)| is_file_of_run(name)) {
-            fs::write(directory.path().join(name), text)?;
+            files::replace(directory.path(), name, text)?;
         }
         write_scripts(&self.scripts, directory.path())?;
         Ok(directory)
@@ -145,11 +149,10 @@ pub fn scripts_of_copy(definition: &Path, text: &str) -> BTreeMap<String, String
 /// If they cannot be written.
 pub fn write_scripts(scripts: &BTreeMap<String, String>, directory: &Path) -> io::Result<()> {
     for (name, text) in scripts.iter().filter(|(name, _)| can_be_script(name)) {
-        let path = directory.join(name);
-        path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(&path, text)?;
+        files::create_directory(directory, Path::new(name).parent().unwrap_or(Path::new("")))?;
+        files::replace(directory, name, text)?;
         if text.starts_with("#!") {
-            fs::set_permissions(&path, Permissions::from_mode(0o755))?;
+            fs::set_permissions(directory.join(name), Permissions::from_mode(0o755))?;
         }
     }
     Ok(())
@@ -191,7 +194,8 @@ pub(crate) fn scripts(definition: &str, home: &Path) -> BTreeMap<String, String>
         let path = home.join(name);
         let file = fs::metadata(&path).ok().filter(|_| path.canonicalize().is_ok_and(|real| real == path))?;
         let is_public = file.permissions().mode() & 0o004 != 0;
-        (file.is_file() && is_public && file.len() <= MAX_SCRIPT).then(|| fs::read_to_string(&path).ok())?
+        (file.is_file() && is_public && file.len() <= MAX_SCRIPT)
+            .then(|| files::read_text(home, name).ok())?
     };
     let (mut scripts, mut names) = (BTreeMap::new(), Vec::from_iter(names_in(definition).map(str::to_owned)));
     while let Some(name) = names.pop() {

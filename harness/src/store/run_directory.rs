@@ -1,5 +1,6 @@
 //! The run directory, which holds the files of a run.
 
+use super::files;
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{TestSpec, TxnLength, command};
 use cluster::HarnessError;
@@ -18,6 +19,12 @@ pub const DEFINITION_FILE: &str = "system.toml";
 
 /// The name of the file in the run directory with the reports of the definition's checks.
 pub const CHECKS_FILE: &str = "checks.json";
+
+/// The name of the history in the run directory.
+pub(crate) const HISTORY_FILE: &str = "history.jsonl";
+
+/// The start of a run in the name of its directory, with 0 for each digit.
+const START_SHAPE: &str = "00000000T000000.000";
 
 /// What a run takes from the roles, workloads and checks of its definition.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -281,11 +288,11 @@ impl RunDirectory {
         let group = root.join(name);
         let missing = group.ancestors().take_while(|directory| !directory.exists());
         let mut created = NewDirectories { paths: missing.map(Path::to_owned).collect(), lock: None };
-        fs::create_dir_all(&group).map_err(failed)?;
+        files::create_directory(root, name).map_err(failed)?;
         let path = create_numbered(&group, started).map_err(failed)?;
         created.paths.insert(0, path.clone());
         // Not every file system has locks.
-        created.lock = File::open(&path).ok().filter(|directory| directory.lock_shared().is_ok());
+        created.lock = files::open_named(&path).ok().filter(|directory| directory.lock_shared().is_ok());
         Ok((RunDirectory { path }, created))
     }
 
@@ -325,9 +332,8 @@ impl RunDirectory {
 
     /// Returns the empty `history.jsonl`.
     pub(crate) fn create_history(&self) -> Result<File, HarnessError> {
-        let path = self.history_path();
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(&path);
-        file.map_err(|error| HarnessError::new(format!("create {}", path.display()), error))
+        let file = files::create(&self.path, HISTORY_FILE);
+        file.map_err(|error| HarnessError::new(format!("create {}", self.history_path().display()), error))
     }
 
     /// Writes `plan.json`.
@@ -338,7 +344,8 @@ impl RunDirectory {
     /// Adds steps to `plan.json`.
     pub(crate) fn extend_plan(&self, steps: &[nemesis::internal::Step]) -> Result<(), HarnessError> {
         let path = self.path.join(PLAN_FILE);
-        let read = fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice::<nemesis::Plan>(&bytes)?));
+        let read = files::read(&self.path, PLAN_FILE)
+            .and_then(|bytes| Ok(serde_json::from_slice::<nemesis::Plan>(&bytes)?));
         let mut plan =
             Plan::from(read.map_err(|error| HarnessError::new(format!("read {}", path.display()), error))?);
 
@@ -363,25 +370,25 @@ impl RunDirectory {
     /// # Errors
     /// If it cannot be written.
     pub fn write(&self, name: &str, bytes: &[u8]) -> Result<(), HarnessError> {
-        let (path, temporary) = (self.path.join(name), self.path.join(format!(".{name}.new")));
-        // In a downloaded run it may be a link to another file.
-        let _missing = fs::remove_file(&temporary);
-        fs::write(&temporary, bytes)
-            .and_then(|()| fs::rename(&temporary, &path))
-            // On a full disk, the part that was written takes the room of smaller files.
-            .inspect_err(|_| drop(fs::remove_file(&temporary)))
-            .map_err(|error| HarnessError::new(format!("write {}", path.display()), error))
+        files::replace(&self.path, name, bytes)
+            .map_err(|error| HarnessError::new(format!("write {}", self.path.join(name).display()), error))
+    }
+
+    /// Checks the files with these names before code reads them by their paths.
+    pub(crate) fn vet(&self, names: &[&str]) -> Result<(), HarnessError> {
+        let vetted = names.iter().try_for_each(|name| files::vet(&self.path, name));
+        vetted.map_err(|error| HarnessError::new(format!("use the run in {}", self.path.display()), error))
     }
 
     /// Returns whether the test of this run has certainly ended before its first event.
     pub fn has_ended_without_events(&self) -> bool {
-        let is_empty = fs::metadata(self.history_path()).is_ok_and(|history| history.len() == 0);
-        is_empty && File::open(&self.path).is_ok_and(|directory| directory.try_lock().is_ok())
+        let is_empty = files::metadata(&self.path, HISTORY_FILE).is_ok_and(|history| history.len() == 0);
+        is_empty && files::open_named(&self.path).is_ok_and(|directory| directory.try_lock().is_ok())
     }
 
     /// Returns the path of the run's history, `history.jsonl`.
     pub fn history_path(&self) -> PathBuf {
-        self.path.join("history.jsonl")
+        self.path.join(HISTORY_FILE)
     }
 
     /// Reads the configuration of the run from `test.json`; `None` if there is no such file.
@@ -391,22 +398,13 @@ impl RunDirectory {
     pub fn read_test_file(&self) -> Result<Option<TestFile>, HarnessError> {
         let path = self.path.join("test.json");
         let doing = || format!("read {}", path.display());
-        match read_regular(&path) {
+        match files::read(&self.path, "test.json") {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(HarnessError::new(doing(), error)),
             Ok(bytes) => {
                 serde_json::from_slice(&bytes).map(Some).map_err(|error| HarnessError::new(doing(), error))
             }
         }
-    }
-}
-
-/// Reads a file of a run. In one that came from elsewhere, it may be a named pipe or a link to a device, which would never end.
-pub(super) fn read_regular(path: &Path) -> io::Result<Vec<u8>> {
-    if fs::metadata(path)?.is_file() {
-        fs::read(path)
-    } else {
-        Err(io::Error::other("it is no regular file"))
     }
 }
 
@@ -428,14 +426,30 @@ pub fn create_numbered(parent: &Path, name: &str) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns whether `at` is a link to a run beside or below it, as Tribunal makes them. The name of a run begins with its date.
+/// Returns whether `at` is a link as Tribunal makes them: to a run beside or below it that is named after its start.
 pub(super) fn is_link_to_run(at: &Path) -> bool {
     let Ok(to) = fs::read_link(at) else { return false };
     let is_below =
         to.components().all(|part| matches!(part, Component::Normal(_))) && to.components().count() <= 2;
-    let has_date =
-        to.file_name().is_some_and(|name| name.as_encoded_bytes().first().is_some_and(u8::is_ascii_digit));
-    is_below && (has_date || at.join("test.json").is_file())
+    let Some(name) = to.file_name().and_then(|name| name.to_str()).filter(|_| is_below) else { return false };
+    let is_named = |started: &str| {
+        // Jepsen appends the offset of the time zone, such as -0500.
+        let is_number = |rest: &str| {
+            rest.strip_prefix('-').is_some_and(|it| it.parse::<u32>().is_ok() && !it.starts_with('0'))
+        };
+        name.strip_prefix(started).is_some_and(|rest| rest.is_empty() || is_number(rest))
+    };
+
+    // The run may have been deleted, so a name such as 20260314T092653.589 suffices.
+    let shape = |start: &str| start.replace(|letter: char| letter.is_ascii_digit(), "0");
+    if name.get(..START_SHAPE.len()).is_some_and(|start| shape(start) == START_SHAPE && is_named(start)) {
+        return true;
+    }
+
+    // A program in Rust may write the start in another way.
+    let test = at.parent().and_then(|directory| files::read(directory, to.join("test.json")).ok());
+    let test = test.and_then(|bytes| serde_json::from_slice::<TestFile>(&bytes).ok());
+    test.is_some_and(|test| is_named(&test.started))
 }
 
 /// Creates or replaces the link `at` to `to`. Anything but a link to a run belongs to the user and stays.
@@ -447,7 +461,7 @@ fn link(at: &Path, to: &Path) -> io::Result<()> {
         && !is_link_to_run(at)
     {
         return Err(io::Error::other(format!(
-            "it is a link to {}, which is no run; move it away",
+            "it is a link to {}, which is no run as Tribunal names them; move it away",
             other.display()
         )));
     }
@@ -465,11 +479,47 @@ fn link(at: &Path, to: &Path) -> io::Result<()> {
 impl Host {
     /// Describes the machine on which this program runs.
     pub fn here() -> Host {
-        let read = |path| fs::read_to_string(path).map(|text| text.trim().to_owned()).unwrap_or_default();
+        let read = |path| {
+            files::open_named(Path::new(path))
+                .and_then(io::read_to_string)
+                .map(|text| text.trim().to_owned())
+                .unwrap_or_default()
+        };
         Host {
             name: read("/proc/sys/kernel/hostname"),
             kernel: read("/proc/sys/kernel/osrelease"),
             cpus: std::thread::available_parallelism().map_or(1, usize::from),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_link_that_tribunal_made_is_replaced() {
+        let store = tempfile::tempdir().unwrap();
+        let (run, _created) = RunDirectory::create(store.path(), "raft", "20260314T092653.589").unwrap();
+        let test = include_str!("../../tests/version-0.1/valid/test.json");
+        files::create_directory(store.path(), "raft/baseline").unwrap();
+        files::replace(store.path(), "raft/baseline/test.json", test).unwrap();
+
+        let latest = store.path().join("latest");
+        for (to, is_ours) in [
+            ("etcd-register/20250101T000000.000", true),
+            ("etcd-register/20250101T000000.000-2", true),
+            ("2.1.0", false),
+            ("releases/2025", false),
+            ("raft/baseline", false),
+            ("jepsen-test/20250101T000000.000Z", false),
+            ("jepsen-test/20250101T000000.000-0500", false),
+            ("../old/20250101T000000.000", false),
+        ] {
+            symlink(to, &latest).unwrap();
+            assert_eq!(run.link_latest().is_ok(), is_ours, "{to}");
+            assert_eq!(fs::read_link(&latest).unwrap() != Path::new(to), is_ours, "{to}");
+            fs::remove_file(&latest).unwrap();
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Finds and deletes the recorded runs of a store.
 
-use super::run_directory::{RunDirectory, TestFile, is_link_to_run, read_regular};
+use super::files;
+use super::run_directory::{HISTORY_FILE, RunDirectory, TestFile, is_link_to_run};
 use checkers::Verdict;
 use cluster::HarnessError;
 use serde::Deserialize;
@@ -58,12 +59,12 @@ pub fn sort(runs: &mut [ListedRun]) {
 /// # Errors
 /// If it cannot be read.
 pub fn directories(path: &Path) -> Result<Vec<PathBuf>, HarnessError> {
-    let entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+    let names = match files::list(path, "") {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        entries => entries.map_err(|error| unreadable(path, error))?,
+        names => names.map_err(|error| unreadable(path, error))?,
     };
-    let real = entries.iter().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    Ok(real.map(fs::DirEntry::path).collect())
+    let paths = names.into_iter().map(|name| path.join(name));
+    Ok(paths.filter(|path| path.symlink_metadata().is_ok_and(|found| found.is_dir())).collect())
 }
 
 /// Returns the error for a directory of runs that cannot be read.
@@ -75,11 +76,14 @@ pub fn unreadable(directory: &Path, error: io::Error) -> HarnessError {
 /// Reads a run in the directory `store`; `None` if `path` is not a run directory.
 fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
     let run = RunDirectory { path };
-    let test = run.read_test_file().ok()??;
-    let verdict = read_regular(&run.path.join("verdict.json")).ok();
+    let test = serde_json::from_slice(&files::optional(files::read(&run.path, "test.json"))?).ok()?;
+    let verdict = files::optional(files::read(&run.path, "verdict.json"));
     let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
-    let changed =
-        fs::metadata(run.history_path()).or_else(|_| fs::metadata(&run.path)).ok()?.modified().ok()?;
+    let changed = files::metadata(&run.path, HISTORY_FILE)
+        .or_else(|_| fs::metadata(&run.path))
+        .ok()?
+        .modified()
+        .ok()?;
     Some(ListedRun {
         store: store.to_owned(),
         test,
@@ -92,13 +96,13 @@ fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
 
 /// Returns the size of all files in a directory. Those that disappear meanwhile count nothing.
 fn size(directory: &Path) -> u64 {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let bytes = entries.map(|entry| match entry.metadata() {
-        Ok(data) if data.is_dir() => size(&entry.path()),
+    let paths = files::list(directory, "").into_iter().flatten().map(|name| directory.join(name));
+    let bytes = paths.map(|path| match path.symlink_metadata() {
+        Ok(data) if data.is_dir() => size(&path),
         Ok(data) => data.len(),
         Err(_) => 0,
     });
-    bytes.sum()
+    bytes.fold(0, u64::saturating_add)
 }
 
 impl ListedRun {

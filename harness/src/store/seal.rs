@@ -4,19 +4,21 @@
 //! of its directory. An archive can set neither the inode nor the time of birth of a directory, so a copy never has a valid seal.
 //! This needs no key in a home directory, and survives `sudo`, `chown` and `mv`.
 
+use super::files;
 use super::run_directory::{DEFINITION_FILE, Host, TestFile};
 use jiff::tz::TimeZone;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::SystemTime;
+use std::{fs, io};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the seal for `contents` in this directory.
 pub fn seal(directory: &Path, contents: &str) -> String {
     let identity = fs::metadata(directory).map(|found| (found.ino(), found.created().ok())).ok();
     // Some file systems do not report the time of birth.
-    let machine = fs::read_to_string("/etc/machine-id").unwrap_or_default();
+    let machine =
+        files::open_named(Path::new("/etc/machine-id")).and_then(io::read_to_string).unwrap_or_default();
     let born = identity.and_then(|(_, born)| born?.duration_since(SystemTime::UNIX_EPOCH).ok());
     let (inode, born) = (identity.map_or(0, |(inode, _)| inode), born.unwrap_or_default().as_nanos());
     format!("{:032x}", xxh3_128(format!("{inode} {born} {machine} {contents}").as_bytes()))
@@ -30,8 +32,7 @@ pub fn seal_of_run(directory: &Path, arguments: &[String], definition: &str) -> 
 /// Returns whether Tribunal has recorded this run in this directory, with these arguments and this definition.
 pub fn is_own(directory: &Path, test: &TestFile) -> bool {
     let Some(seal) = &test.seal else { return was_created_at_start(directory, test).unwrap_or(false) };
-    let copy = Some(directory.join(DEFINITION_FILE)).filter(|copy| copy.is_file());
-    let definition = copy.and_then(|copy| fs::read_to_string(copy).ok()).unwrap_or_default();
+    let definition = files::read_text(directory, DEFINITION_FILE).unwrap_or_default();
     *seal == seal_of_run(directory, &test.reproduce, &definition)
 }
 

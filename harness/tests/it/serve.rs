@@ -5,6 +5,7 @@ use crate::test_program::{run, tribunal};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 
@@ -12,6 +13,8 @@ use tempfile::TempDir;
 struct Server {
     child: Child,
     address: String,
+    /// The path of the printed address.
+    path: String,
 }
 
 impl Server {
@@ -25,9 +28,9 @@ impl Server {
         let mut line = String::new();
         let output = child.stdout.take().expect("it is piped");
         BufReader::new(output).read_line(&mut line).expect("it prints its address");
-        let address =
-            line.trim_start_matches("http://").split('/').next().expect("it has an address").to_owned();
-        Server { child, address }
+        let printed = line.trim_start_matches("http://").split(' ').next().expect("it has an address");
+        let (address, path) = printed.split_at(printed.find('/').expect("it has a path"));
+        Server { child, address: address.to_owned(), path: path.to_owned() }
     }
 
     /// Sends a request with these additional headers. Returns the status and the whole response.
@@ -224,7 +227,57 @@ fn links_do_not_lead_out_of_the_store() {
     assert_eq!(status(""), 403);
     fs::remove_file(directory.join("report.html")).expect("it is there");
     assert_eq!(status(""), 200);
-    fs::create_dir(directory.join("nodes")).expect("the store is ours");
-    link(outside.path(), "nodes/n1");
-    assert_eq!(status(""), 403);
+    link(&secret, "history.jsonl");
+    assert_eq!([status(""), status("history.jsonl")], [403, 403]);
+}
+
+#[test]
+fn the_links_behind_the_printed_address_have_keys() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    run(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1"], store.path());
+    let server = Server::start(&store, &["--allow-delete"]);
+
+    let (_, list) = server.get(&server.path);
+    assert!(list.contains(&format!("formaction=\"{}delete\"", server.path)), "{list}");
+    let address =
+        list.split("<a href=\"").nth(1).and_then(|rest| rest.split('"').next()).expect("it has a run");
+    let (key, place) = address.split_once("/run/").expect("it is the address of a run");
+    assert!(!key.is_empty() && !server.path.starts_with(key), "scripts of the page can read {address}");
+    assert_eq!(server.get(address).0, 200);
+
+    let (status, response) =
+        server.request(&format!("POST {}delete", server.path), "", &format!("delete={place}"));
+    assert!(status == 303 && response.contains(&format!("location: {}\r\n", server.path)), "{response}");
+}
+
+#[test]
+#[ignore = "real: needs root"]
+fn another_user_needs_the_printed_address_or_the_right_to_read_the_store() {
+    let store = TempDir::new_in("/tmp").expect("there is a temporary directory");
+    run(&["test", "raft", "--on", "sim", "--time-limit", "1s", "--seed", "1"], store.path());
+    let place = fs::read_link(store.path().join("latest")).expect("there is a run").display().to_string();
+    let server = Server::start(&store, &["--allow-delete"]);
+
+    let status = |path: &str, options: &[&str]| {
+        let mut curl = Command::new("curl");
+        curl.args(["-q", "-s", "--noproxy", "*", "-o", "/dev/null", "-w", "%{http_code}"]).args(options);
+        let output = curl.arg(format!("http://{}{path}", server.address)).uid(65534).gid(65534).output();
+        String::from_utf8(output.expect("there is curl").stdout).expect("it is a number")
+    };
+    let statuses = |base: &str| {
+        let (page, form) = (format!("{base}run/{place}"), format!("delete={place}"));
+        [status(base, &[]), status(&page, &[]), status(&format!("{base}delete"), &["-d", &form])]
+    };
+    let change_mode = |mode: &[&str]| {
+        assert!(
+            Command::new("chmod").args(mode).arg(store.path()).status().expect("there is chmod").success()
+        );
+    };
+
+    change_mode(&["-R", "a+rX"]);
+    assert_eq!(statuses("/"), ["200", "200", "403"]);
+    change_mode(&["700"]);
+    assert_eq!(statuses("/"), ["403", "403", "403"]);
+    assert_eq!(statuses(&format!("/{}/", "0".repeat(32))), ["403", "403", "403"]);
+    assert_eq!(statuses(&server.path), ["200", "200", "303"]);
 }

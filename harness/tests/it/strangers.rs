@@ -1,5 +1,9 @@
 //! Downloaded runs start no programs without consent, and what a node prints stays text.
 
+mod limits;
+mod links;
+mod tidy;
+
 use crate::test_program::{ProgramResult, json_file, tribunal};
 use serde_json::json;
 use std::fs;

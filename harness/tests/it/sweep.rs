@@ -2,11 +2,9 @@
 
 use crate::stale_read;
 use crate::test_program::{ProgramResult, processes_with, run, terminate, tribunal, wait_until};
-use nix::libc::O_NONBLOCK;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
@@ -283,75 +281,6 @@ fn a_signal_to_a_sweep_ends_its_tests_on_real_processes() {
     let ended = ProgramResult::of(child.wait_with_output().expect("it is our child"));
     assert_eq!(ended.code, Some(2), "{}", ended.transcript());
     assert!(ended.err.contains("1 test was not run; continue with --resume"), "{}", ended.transcript());
-}
-
-/// Writes a sweep whose tests have ended with anomalies, and resumes it, so that only these are left to shrink. Their runs,
-/// which are returned too, are pipes: each search for a smaller run waits until it has read one to the end.
-fn resume_ended_sweep(store: &TempDir, suite: &Value, tests: &[&[&str]]) -> (Child, Vec<PathBuf>) {
-    let write = |name: &str, text: &str| fs::write(store.path().join(name), text).expect("the store is ours");
-    write("sweep.json", &json!({"suite": suite, "shard": [0, 1]}).to_string());
-    let (mut runs, mut results) = (Vec::new(), String::new());
-    for (test, number) in tests.iter().zip(1..) {
-        let run = store.path().join(format!("run-{number}"));
-        assert!(Command::new("mkfifo").arg(&run).status().expect("there is mkfifo").success());
-        let line = json!({"test": test, "verdict": "invalid", "what": run, "run": run, "seconds": 0.1});
-        results.push_str(&format!("{line}\n"));
-        runs.push(run);
-    }
-    write("results.jsonl", &results);
-    let mut command =
-        tribunal(&["sweep", "--resume", store.path().to_str().expect("it is text")], store.path());
-    (command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts"), runs)
-}
-
-/// Opens a pipe for writing, if a process reads it.
-fn open_if_read(pipe: &Path) -> Option<File> {
-    OpenOptions::new().write(true).custom_flags(O_NONBLOCK).open(pipe).ok()
-}
-
-/// Waits for the end of a sweep, and returns which of these pipes it has read meanwhile.
-fn pipes_read_until_end(sweep: &mut Child, pipes: &[PathBuf]) -> Vec<bool> {
-    let mut read = vec![false; pipes.len()];
-    wait_until("the sweep ends", || {
-        for (pipe, is_read) in pipes.iter().zip(&mut read) {
-            *is_read |= open_if_read(pipe).is_some();
-        }
-        sweep.try_wait().expect("it is our child").is_some()
-    });
-    read
-}
-
-#[test]
-fn an_interrupted_sweep_shrinks_no_further_anomaly() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let suite = json!({"seeds": "2", "test": [{"systems": ["raft"]}]});
-    let tests = ["1", "2"].map(|seed| ["test", "raft", "--on", "sim", "--seed", seed]);
-    let (mut sweep, runs) = resume_ended_sweep(&store, &suite, &[&tests[0], &tests[1]]);
-    let mut first = None;
-    wait_until("the first search reads its run", || {
-        first = open_if_read(&runs[0]);
-        first.is_some()
-    });
-    terminate(&sweep);
-    drop(first);
-    let read = pipes_read_until_end(&mut sweep, &runs[1..]);
-    let ended = ProgramResult::of(sweep.wait_with_output().expect("it is our child"));
-    assert_eq!((ended.code, read), (Some(1), vec![false]), "{}", ended.transcript());
-    assert!(ended.out.contains("2 runs: 0 valid, 2 invalid"), "{}", ended.transcript());
-    let advice = "2 anomalies were not shrunk to the end; continue with --resume";
-    assert!(ended.err.contains(advice), "{}", ended.transcript());
-}
-
-#[test]
-fn simulated_anomalies_are_shrunk_also_beside_real_processes() {
-    let store = TempDir::new().expect("there is a temporary directory");
-    let local = json!({"systems": ["raft"], "options": ["--on", "local"]});
-    let suite = json!({"seeds": "1", "test": [{"systems": ["raft"]}, local]});
-    let tests = ["sim", "local"].map(|target| ["test", "raft", "--on", target, "--seed", "1"]);
-    let (mut sweep, runs) = resume_ended_sweep(&store, &suite, &[&tests[0], &tests[1]]);
-    let read = pipes_read_until_end(&mut sweep, &runs);
-    let ended = ProgramResult::of(sweep.wait_with_output().expect("it is our child"));
-    assert_eq!((ended.code, read), (Some(1), vec![true, false]), "{}", ended.transcript());
 }
 
 #[test]

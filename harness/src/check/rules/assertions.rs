@@ -1,14 +1,14 @@
 //! Reads the assertions that processes have written with the libraries of Antithesis.
 
 use super::finding::anomaly;
+use crate::store::files;
 use checkers::Report;
 use history::NodeId;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader};
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use systems::supervisor::ASSERTIONS_FOLDER;
 
 #[derive(Deserialize)]
@@ -63,15 +63,14 @@ pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
     // By message: whether the assertion has held, or need not have been reached.
     let (mut failed, mut is_met, mut evaluated) = (BTreeMap::new(), BTreeMap::<String, bool>::new(), 0);
     for node in NodeId::all(nodes) {
-        let folder = folder(run, node);
-        let read = for_each(&folder, |assertion| {
+        let read = for_each(run, node, |assertion| {
             evaluated += usize::from(assertion.hit);
             *is_met.entry(assertion.message.clone()).or_default() |= assertion.is_met();
             if assertion.has_failed() {
                 failed.entry(assertion.message.clone()).or_insert_with(|| assertion.explanation(node));
             }
         });
-        read.map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
+        read.map_err(|error| format!("cannot read {}: {error}", run.join(folder(node)).display()))?;
     }
     if evaluated == 0 {
         return Err("no process has evaluated an assertion of a library of Antithesis".to_owned());
@@ -92,20 +91,20 @@ pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
 pub fn held(run: &Path, nodes: u16) -> BTreeMap<String, bool> {
     let mut held = BTreeMap::<String, bool>::new();
     for node in NodeId::all(nodes) {
-        let _missing =
-            for_each(&folder(run, node), |it| *held.entry(it.message.clone()).or_default() |= it.is_met());
+        let _missing = for_each(run, node, |it| *held.entry(it.message.clone()).or_default() |= it.is_met());
     }
     held
 }
 
-fn folder(run: &Path, node: NodeId) -> std::path::PathBuf {
-    run.join(format!("nodes/n{}", node.0)).join(ASSERTIONS_FOLDER)
+/// Returns the folder with the assertions of a node, from the run directory.
+fn folder(node: NodeId) -> PathBuf {
+    format!("nodes/n{}/{ASSERTIONS_FOLDER}", node.0).into()
 }
 
-/// Passes on the assertions in all files of a folder. Other lines are events of other kinds, or were cut off by a kill.
-fn for_each(folder: &Path, mut visit: impl FnMut(Assertion)) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        for line in BufReader::new(File::open(entry?.path())?).split(b'\n') {
+/// Passes on the assertions in all files of a node. Other lines are events of other kinds, or were cut off by a kill.
+fn for_each(run: &Path, node: NodeId, mut visit: impl FnMut(Assertion)) -> io::Result<()> {
+    for name in files::list(run, folder(node))? {
+        for line in files::lines(files::open_large(run, name)?) {
             if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&line?) {
                 visit(antithesis_assert);
             }
@@ -119,6 +118,7 @@ mod tests {
     use super::*;
     use checkers::Verdict;
     use serde_json::json;
+    use std::fs;
 
     fn report(assertions: &[(&str, bool, bool, bool)]) -> Result<Report, String> {
         let run = tempfile::tempdir().unwrap();

@@ -1,10 +1,12 @@
 //! `tribunal serve`: shows the runs of a store as web pages.
 //!
-//! Pages are meant for this machine's user. A page of another site must not read them, even if its name points to this
-//! address (DNS rebinding), so requests must name an address or localhost as host, and their own site as origin. Runs are
-//! looked up in the list of the store, so that no path leads out of it. Nor may a link: stores are downloaded from others.
+//! [`admission`] decides which clients get an answer. A page of another site must not read through such a client's browser, even if
+//! its name points to this address (DNS rebinding), so requests must name an address or localhost as host, and their own site as
+//! origin. Runs are looked up in the list of the store, so that no path leads out of it.
 
+mod admission;
 mod pages;
+mod peer;
 
 use crate::check::analyze::{self, Analysis};
 use crate::check::rules;
@@ -13,7 +15,10 @@ use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::explore::sweep::kept_runs;
 use crate::report::results;
+use crate::store::files;
+use crate::store::run_directory::{CHECKS_FILE, HISTORY_FILE};
 use crate::store::runs::{self, ListedRun};
+use admission::{Admission, Keys};
 use bytes::Bytes;
 use cluster::HarnessError;
 use http_body_util::{BodyExt, Full, Limited};
@@ -25,11 +30,12 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use pages::Site;
+use peer::Connection;
 use std::convert::Infallible;
-use std::fs;
 use std::io;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -41,8 +47,6 @@ const MAX_FORM: usize = 64 << 10;
 const LIVE_BUDGET: Duration = Duration::from_secs(5);
 /// The pause after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(1);
-/// How far below a run directory its pages read: `nodes/n1/node.log`.
-const LOG_DEPTH: usize = 3;
 /// The files of a run that can be read.
 const FILES: [&str; 9] = [
     "test.json",
@@ -59,13 +63,16 @@ const FILES: [&str; 9] = [
 /// Shows the runs of a store as web pages, until the program is ended. Returns only after an error: `Exit::Usage` if the server
 /// cannot accept connections at the address of `--listen`, and `Exit::Harness` if it cannot start.
 pub fn serve(args: &ServeArgs) -> Exit {
-    let runtime = match Builder::new_multi_thread().worker_threads(2).enable_all().build() {
-        Ok(runtime) => runtime,
+    terminal::start_logging();
+    let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let (runtime, keys) = match runtime.and_then(|runtime| Ok((runtime, Keys::new()?))) {
+        Ok(started) => started,
         Err(error) => {
             return terminal::fail(&HarnessError::new("start the web server", error), Exit::Harness);
         }
     };
-    match runtime.block_on(accept(Arc::new(args.clone()))) {
+
+    match runtime.block_on(accept(Arc::new(Server { args: args.clone(), keys }))) {
         Ok(()) => Exit::Valid,
         Err(error) => {
             let error = HarnessError::new(format!("listen on {}", args.listen), error);
@@ -74,16 +81,20 @@ pub fn serve(args: &ServeArgs) -> Exit {
     }
 }
 
-async fn accept(args: Arc<ServeArgs>) -> io::Result<()> {
-    let listener = TcpListener::bind(args.listen).await?;
-    terminal::print(&format!(
-        "http://{}/ shows the runs in {}\n",
-        listener.local_addr()?,
-        args.store.display()
-    ));
+/// What all connections share.
+struct Server {
+    args: ServeArgs,
+    keys: Keys,
+}
+
+async fn accept(server: Arc<Server>) -> io::Result<()> {
+    let listener = TcpListener::bind(server.args.listen).await?;
+    let (address, key) = (listener.local_addr()?, server.keys.of_store());
+    terminal::print(&format!("http://{address}/{key}/ shows the runs in {}\n", server.args.store.display()));
+
     loop {
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
+        let (stream, client) = match listener.accept().await {
+            Ok(accepted) => accepted,
             Err(error) => {
                 // For example because too many files are open, until other connections end.
                 terminal::warn(&format!("cannot accept a connection, will try again: {error}"));
@@ -91,8 +102,9 @@ async fn accept(args: Arc<ServeArgs>) -> io::Result<()> {
                 continue;
             }
         };
-        let args = Arc::clone(&args);
-        let answer = service_fn(move |request| answer(Arc::clone(&args), request));
+        let connection = Connection { client, server: stream.local_addr().unwrap_or(address) };
+        let server = Arc::clone(&server);
+        let answer = service_fn(move |request| answer(Arc::clone(&server), connection, request));
         // An error of one connection does not affect the others.
         tokio::spawn(
             async move { http1::Builder::new().serve_connection(TokioIo::new(stream), answer).await },
@@ -102,7 +114,11 @@ async fn accept(args: Arc<ServeArgs>) -> io::Result<()> {
 
 type PageResponse = Response<Full<Bytes>>;
 
-async fn answer(args: Arc<ServeArgs>, request: Request<Incoming>) -> Result<PageResponse, Infallible> {
+async fn answer(
+    server: Arc<Server>,
+    connection: Connection,
+    request: Request<Incoming>,
+) -> Result<PageResponse, Infallible> {
     let (head, body) = request.into_parts();
     if let Err(why) = check_site(&head.headers) {
         return Ok(text(StatusCode::FORBIDDEN, why));
@@ -117,10 +133,8 @@ async fn answer(args: Arc<ServeArgs>, request: Request<Incoming>) -> Result<Page
     };
     let (path, query) = (head.uri.path().to_owned(), head.uri.query().unwrap_or_default().to_owned());
     // Reading a store and drawing a page would block other connections.
-    let page = tokio::task::spawn_blocking(move || match &form {
-        Some(form) => delete(&args, &path, form),
-        None => page(&args, &path, &query),
-    });
+    let page =
+        tokio::task::spawn_blocking(move || admit(&server, connection, (&path, &query), form.as_deref()));
     let failed = "this page could not be created; `tribunal serve` has printed the error";
     Ok(page.await.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, failed)))
 }
@@ -140,48 +154,83 @@ fn check_site(headers: &HeaderMap) -> Result<(), &'static str> {
     }
 }
 
-fn page(args: &ServeArgs, path: &str, query: &str) -> PageResponse {
-    let path = pages::decoded(path);
-    let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-    let page = match parts.as_slice() {
-        [] => list(args, query),
-        ["compare"] => compare(args, query),
-        ["run", place @ .., file] if FILES.contains(file) => {
-            let run = find(args, &place.join("/"));
-            run.map(|run| run.map_or_else(missing, |run| run_file(args, &run, file)))
-        }
-        ["run", place @ ..] => {
-            let run = find(args, &place.join("/"));
-            run.map(|run| run.map_or_else(missing, |run| run_page(args, &run)))
-        }
-        _ => Ok(missing()),
+/// What a path asks for.
+enum Route<'p> {
+    List,
+    Compare,
+    Delete,
+    /// The page of the run at a place, or one of its files.
+    Run(String, Option<&'p str>),
+    Unknown,
+}
+
+/// Splits a path into its key, which is empty if it has none, and its route.
+fn route(path: &str) -> (&str, Route<'_>) {
+    let mut parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+    let key = if parts.first().is_some_and(|first| admission::is_key(first)) { parts.remove(0) } else { "" };
+
+    let route = match parts.as_slice() {
+        [] => Route::List,
+        ["compare"] => Route::Compare,
+        ["delete"] => Route::Delete,
+        ["run", place @ .., file] if FILES.contains(file) => Route::Run(place.join("/"), Some(file)),
+        ["run", place @ ..] => Route::Run(place.join("/"), None),
+        _ => Route::Unknown,
+    };
+    (key, route)
+}
+
+/// Answers a request if its client is admitted. Only a POST has a `form`.
+fn admit(
+    server: &Server,
+    connection: Connection,
+    (path, query): (&str, &str),
+    form: Option<&[u8]>,
+) -> PageResponse {
+    let (Server { args, keys }, path) = (server, pages::decoded(path));
+    let (key, route) = route(&path);
+    let place = if let Route::Run(place, _) = &route { Some(place.as_str()) } else { None };
+    let Some(admission) = Admission::of(keys, (key, place), connection, &args.store) else {
+        return text(StatusCode::FORBIDDEN, "open the whole address that `tribunal serve` has printed");
+    };
+
+    let keys = (admission == Admission::Key).then_some(keys);
+    let site = Site { args, keys, may_delete: admission != Admission::Reader };
+    let page = match (route, form) {
+        (Route::Delete, Some(form)) => Ok(delete(&site, form)),
+        (_, Some(_)) => Ok(not_allowed("only /delete accepts POST; open other pages with GET")),
+        (Route::List, None) => list(&site, query),
+        (Route::Compare, None) => compare(&site, query),
+        (Route::Run(place, file), None) => find(args, &place).map(|run| match (run, file) {
+            (Some(run), Some(file)) => run_file(&run, file),
+            (Some(run), None) => run_page(&run),
+            (None, _) => missing(),
+        }),
+        (Route::Delete | Route::Unknown, None) => Ok(missing()),
     };
     page.unwrap_or_else(|error| text(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()))
 }
 
 /// Returns the list of the runs of a sweep, if `query` names one, or else of all other runs and all sweeps.
-fn list(args: &ServeArgs, query: &str) -> Result<PageResponse, HarnessError> {
+fn list(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
+    let args = site.args;
     if let Some((_, name)) = form_urlencoded::parse(query.as_bytes()).find(|(field, _)| field == "sweep") {
         let Some(sweep) = find_sweep(args, &name)? else { return Ok(missing()) };
-        return Ok(html(pages::list(&kept_runs::of_sweep(&sweep)?, &[], query, args)));
+        return Ok(html(pages::list(&kept_runs::of_sweep(&sweep)?, &[], query, site)));
     }
     let (runs, sweeps) = (runs::all(&args.store)?, kept_runs::sweeps(&args.store)?);
     let sweeps = sweeps.iter().map(|sweep| kept_runs::of_sweep(sweep)).collect::<Result<Vec<_>, _>>()?;
     Ok(match runs.is_empty() && sweeps.iter().all(Vec::is_empty) {
         true => reloaded(html(pages::no_runs(args))),
-        false => html(pages::list(&runs, &sweeps, query, args)),
+        false => html(pages::list(&runs, &sweeps, query, site)),
     })
 }
 
 /// Returns the two runs that `query` names, side by side.
-fn compare(args: &ServeArgs, query: &str) -> Result<PageResponse, HarnessError> {
+fn compare(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
     let chosen = form_urlencoded::parse(query.as_bytes()).filter(|(field, _)| field == "run").take(2);
-    let runs = chosen.map(|(_, place)| find(args, &place)).collect::<Result<Vec<_>, _>>()?;
-    let runs: Vec<ListedRun> = runs.into_iter().flatten().collect();
-    if let Some(file) = runs.iter().find_map(|run| outside(args, &run.run_directory.path, LOG_DEPTH)) {
-        return Ok(refused(&file));
-    }
-    Ok(html(pages::comparison(&runs, args)))
+    let runs = chosen.map(|(_, place)| find(site.args, &place)).collect::<Result<Vec<_>, _>>()?;
+    Ok(html(pages::comparison(&Vec::from_iter(runs.into_iter().flatten()), site)))
 }
 
 /// Finds a run by its place in the store, also one of a sweep.
@@ -199,35 +248,34 @@ fn find_sweep(args: &ServeArgs, name: &str) -> Result<Option<PathBuf>, HarnessEr
 }
 
 /// Returns a file of a run as text.
-fn run_file(args: &ServeArgs, run: &ListedRun, name: &str) -> PageResponse {
-    let path = run.run_directory.path.join(name);
-    if let Some(file) = outside(args, &path, 0) {
-        return refused(&file);
-    }
-    match fs::read(path) {
+fn run_file(run: &ListedRun, name: &str) -> PageResponse {
+    match files::open_large(&run.run_directory.path, name).and_then(|file| files::read_all(&file)) {
         Ok(bytes) => respond(StatusCode::OK, "text/plain; charset=utf-8", bytes),
-        Err(_) => missing(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => missing(),
+        Err(error) => refused(&error),
     }
 }
 
 /// Returns the report of a run; of a run in progress, a new one that is loaded again every few seconds.
-fn run_page(args: &ServeArgs, run: &ListedRun) -> PageResponse {
-    let stored = run.run_directory.path.join(results::PAGE);
-    if run.verdict.is_some()
-        && outside(args, &stored, 0).is_none()
-        && let Ok(bytes) = fs::read(stored)
-    {
-        // The file may be from a stranger. With an origin of its own, its scripts can neither read nor delete other runs.
-        let mut response = respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
-        response
-            .headers_mut()
-            .append(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox allow-scripts"));
-        return response;
+fn run_page(run: &ListedRun) -> PageResponse {
+    let directory = &run.run_directory.path;
+    match run.verdict.map(|_| files::read(directory, results::PAGE)) {
+        Some(Ok(bytes)) => {
+            // The file may be from a stranger. With an origin of its own, its scripts can neither read nor delete other runs.
+            let mut response = respond(StatusCode::OK, "text/html; charset=utf-8", bytes);
+            let sandbox = HeaderValue::from_static("sandbox allow-scripts");
+            response.headers_mut().append(CONTENT_SECURITY_POLICY, sandbox);
+            return response;
+        }
+        Some(Err(error)) if files::is_refusal(&error) => return refused(&error),
+        _ => {}
     }
-    if let Some(file) = outside(args, &run.run_directory.path, LOG_DEPTH) {
-        return refused(&file);
+
+    let history = files::open_large(directory, HISTORY_FILE).err().filter(files::is_refusal);
+    if let Some(error) = history.or_else(|| files::vet(directory, CHECKS_FILE).err()) {
+        return refused(&error);
     }
-    let checked = analyze::read(&run.run_directory.history_path()).and_then(|(history, torn)| {
+    let checked = analyze::read_recorded(&run.run_directory).and_then(|(history, torn)| {
         let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, LIVE_BUDGET)?;
         Ok((Analysis { torn, ..analysis }, history))
     });
@@ -242,24 +290,8 @@ fn run_page(args: &ServeArgs, run: &ListedRun) -> PageResponse {
     if run.verdict.is_none() { reloaded(response) } else { response }
 }
 
-/// Returns `path`, or a path up to `depth` levels below it, that leads out of the store or is no plain file, such as a pipe.
-fn outside(args: &ServeArgs, path: &Path, depth: usize) -> Option<PathBuf> {
-    let real = path.canonicalize().ok()?;
-    let is_inside = args.store.canonicalize().is_ok_and(|store| real.starts_with(store));
-    if !is_inside || real.metadata().is_ok_and(|file| !file.is_file() && !file.is_dir()) {
-        return Some(path.to_owned());
-    }
-    let below = depth.checked_sub(1)?;
-    // A node may keep sockets beside its log, and its disk may not answer.
-    let is_read = |entry: &fs::DirEntry| below > 0 || entry.file_name() == "node.log";
-    fs::read_dir(path).ok()?.flatten().filter(is_read).find_map(|entry| outside(args, &entry.path(), below))
-}
-
-fn refused(file: &Path) -> PageResponse {
-    text(
-        StatusCode::FORBIDDEN,
-        &format!("{} is not shown: it is no plain file within the store", file.display()),
-    )
+fn refused(error: &io::Error) -> PageResponse {
+    text(StatusCode::FORBIDDEN, &format!("this is not shown: {error}"))
 }
 
 /// Lets the browser load a page again every few seconds.
@@ -269,9 +301,13 @@ fn reloaded(mut response: PageResponse) -> PageResponse {
 }
 
 /// Deletes the run that a form names.
-fn delete(args: &ServeArgs, path: &str, form: &[u8]) -> PageResponse {
-    if path != "/delete" {
-        return not_allowed("only /delete accepts POST; open other pages with GET");
+fn delete(site: &Site<'_>, form: &[u8]) -> PageResponse {
+    let args = site.args;
+    if !site.may_delete {
+        return text(
+            StatusCode::FORBIDDEN,
+            "to delete runs, open the whole address that `tribunal serve` has printed",
+        );
     }
     if !args.allow_delete {
         return text(StatusCode::FORBIDDEN, "start `tribunal serve` with --allow-delete to delete runs");
@@ -283,7 +319,7 @@ fn delete(args: &ServeArgs, path: &str, form: &[u8]) -> PageResponse {
         return text(StatusCode::CONFLICT, &error.to_string());
     }
     let mut response = text(StatusCode::SEE_OTHER, "deleted");
-    let list = HeaderValue::from_str(&pages::list_address(&run.store, args));
+    let list = HeaderValue::from_str(&pages::list_address(&run.store, site));
     response.headers_mut().insert(LOCATION, list.unwrap_or(HeaderValue::from_static("/")));
     response
 }
@@ -318,6 +354,8 @@ fn respond(status: StatusCode, kind: &'static str, bytes: Vec<u8>) -> PageRespon
         (CONTENT_TYPE, kind),
         (CONTENT_SECURITY_POLICY, policy),
         (CACHE_CONTROL, "no-store"),
+        // The address of the list may have the key, which the page of a run must not learn.
+        (hyper::header::REFERRER_POLICY, "strict-origin"),
         (hyper::header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (hyper::header::HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
     ] {

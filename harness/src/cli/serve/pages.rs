@@ -1,5 +1,6 @@
 //! The list of runs, and two runs side by side.
 
+use super::admission::Keys;
 use crate::cli::args::ServeArgs;
 use crate::cli::runs::{count_states, megabytes};
 use crate::report::markup::page;
@@ -12,6 +13,22 @@ use std::path::{self, Path};
 /// The title of the list of runs.
 const TITLE: &str = "Runs of Tribunal";
 
+/// What the pages for one client depend on.
+pub struct Site<'s> {
+    pub args: &'s ServeArgs,
+    /// The keys that links must have; `None` if the client is admitted without.
+    pub keys: Option<&'s Keys>,
+    /// Whether the client may delete runs, if the server allows that at all.
+    pub may_delete: bool,
+}
+
+impl Site<'_> {
+    /// Returns what precedes the paths of all pages but those of runs.
+    fn base(&self) -> String {
+        self.keys.map(|keys| format!("/{}", keys.of_store())).unwrap_or_default()
+    }
+}
+
 /// Returns the path of a run or a sweep below the directory of all runs, such as `raft-register/20260314T092653.589`. It stands
 /// for the run in the addresses of pages.
 pub fn place(path: &Path, args: &ServeArgs) -> String {
@@ -19,10 +36,11 @@ pub fn place(path: &Path, args: &ServeArgs) -> String {
 }
 
 /// Returns the address of the page of the run at this [place]. Users may have renamed directories, also with spaces or `%`.
-fn run_address(place: &str) -> String {
+fn run_address(place: &str, site: &Site<'_>) -> String {
+    let key = site.keys.map(|keys| format!("/{}", keys.of_run(place))).unwrap_or_default();
     let part = |name: &str| form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
     // Only in forms, `+` is a space.
-    format!("/run/{}", place.split('/').map(part).collect::<Vec<_>>().join("/").replace('+', "%20"))
+    format!("{key}/run/{}", place.split('/').map(part).collect::<Vec<_>>().join("/").replace('+', "%20"))
 }
 
 /// Returns the path of an address without percent-encoding.
@@ -33,15 +51,17 @@ pub fn decoded(path: &str) -> String {
 }
 
 /// Returns the address of the list with the runs in a directory: that of all runs, or that of a sweep.
-pub fn list_address(directory: &Path, args: &ServeArgs) -> String {
-    match place(directory, args).as_str() {
-        "" => "/".to_owned(),
+pub fn list_address(directory: &Path, site: &Site<'_>) -> String {
+    let base = site.base();
+    match place(directory, site.args).as_str() {
+        "" => format!("{base}/"),
         sweep => {
             let query = form_urlencoded::Serializer::new(String::new()).append_pair("sweep", sweep).finish();
-            format!("/?{query}")
+            format!("{base}/?{query}")
         }
     }
 }
+
 /// Returns the web page for a store without runs, which may not exist yet.
 pub fn no_runs(args: &ServeArgs) -> String {
     let store = path::absolute(&args.store).unwrap_or_else(|_| args.store.clone()).display().to_string();
@@ -53,7 +73,7 @@ pub fn no_runs(args: &ServeArgs) -> String {
 /// Returns the web page with the list of runs, and of the sweeps that have kept other runs. `query`, the part of its address
 /// after `?`, selects runs by `system`, `workload`, `verdict` and `since` (a date), such as `system=raft&since=2026-03-14`, and
 /// names the sweep to which all runs belong, if any.
-pub fn list(runs: &[ListedRun], sweeps: &[Vec<ListedRun>], query: &str, args: &ServeArgs) -> String {
+pub fn list(runs: &[ListedRun], sweeps: &[Vec<ListedRun>], query: &str, site: &Site<'_>) -> String {
     let wanted: BTreeMap<String, String> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
     let wants = |field: &str, value: &str| {
         wanted.get(field).is_none_or(|wanted| wanted.is_empty() || wanted == value)
@@ -74,21 +94,21 @@ pub fn list(runs: &[ListedRun], sweeps: &[Vec<ListedRun>], query: &str, args: &S
     let sweep = |runs: &Vec<ListedRun>| {
         let (store, size) = (&runs.first()?.store, megabytes(runs.iter().map(|run| run.bytes).sum()));
         Some(
-            context! { size, states => count_states(runs), address => list_address(store, args), place => place(store, args) },
+            context! { size, states => count_states(runs), address => list_address(store, site), place => place(store, site.args) },
         )
     };
     let (runs, sweeps): (Vec<_>, Vec<_>) =
-        (shown.map(|run| row(run, args)).collect(), sweeps.iter().filter_map(sweep).collect());
+        (shown.map(|run| row(run, site)).collect(), sweeps.iter().filter_map(sweep).collect());
     page(
         TITLE,
         include_str!("list.html"),
-        context! { wanted, filters, runs, sweeps, can_delete => args.allow_delete },
+        context! { wanted, filters, runs, sweeps, base => site.base(), can_delete => site.args.allow_delete && site.may_delete },
     )
 }
 
 /// Returns what the templates show of a run.
-fn row(run: &ListedRun, args: &ServeArgs) -> minijinja::Value {
-    let (place, test) = (place(&run.run_directory.path, args), &run.test);
+fn row(run: &ListedRun, site: &Site<'_>) -> minijinja::Value {
+    let (place, test) = (place(&run.run_directory.path, site.args), &run.test);
     let cells = (
         run.state(),
         &test.system,
@@ -97,12 +117,12 @@ fn row(run: &ListedRun, args: &ServeArgs) -> minijinja::Value {
         test.seed,
         test.bug.as_deref().unwrap_or_default(),
     );
-    context! { cells, size => megabytes(run.bytes), address => run_address(&place), place }
+    context! { cells, size => megabytes(run.bytes), address => run_address(&place, site), place }
 }
 
 /// Returns the web page with two runs side by side and the differences of their configurations; without two runs, the page asks
 /// for them.
-pub fn comparison(runs: &[ListedRun], args: &ServeArgs) -> String {
+pub fn comparison(runs: &[ListedRun], site: &Site<'_>) -> String {
     let fields = [0, 1]
         .map(|side| runs.get(side).and_then(|run| serde_json::to_value(&run.test).ok()).unwrap_or_default());
     let names: BTreeSet<&String> = fields.iter().filter_map(Value::as_object).flat_map(Map::keys).collect();
@@ -111,8 +131,12 @@ pub fn comparison(runs: &[ListedRun], args: &ServeArgs) -> String {
         names.into_iter().filter(|name| !["argv", "again", "spec", "started"].contains(&name.as_str()));
     let settings = names.map(|name| (name, text(&fields[0][name]), text(&fields[1][name])));
     let settings: Vec<_> = settings.filter(|(_, left, right)| left != right).collect();
-    let runs: Vec<_> = runs.iter().map(|run| row(run, args)).collect();
-    page("Compare two runs", include_str!("comparison.html"), context! { settings, runs })
+    let runs: Vec<_> = runs.iter().map(|run| row(run, site)).collect();
+    page(
+        "Compare two runs",
+        include_str!("comparison.html"),
+        context! { settings, runs, base => site.base() },
+    )
 }
 
 #[cfg(test)]
@@ -147,7 +171,7 @@ mod tests {
         runs[1].test.black_box = true;
         runs[1].test.keys = Some(7);
         let rows = |runs: &[ListedRun]| {
-            let page = comparison(runs, &args());
+            let page = comparison(runs, &Site { args: &args(), keys: None, may_delete: false });
             page.lines().filter_map(|line| line.split("<tr><td>").nth(1)).collect::<Vec<_>>().join("\n")
         };
         assert_eq!(

@@ -11,6 +11,7 @@ use super::{Conclusion, Listener};
 use crate::check::fault_results::counts_by_label;
 use crate::run::{Executor, RunResult};
 use crate::spec::TestSpec;
+use crate::store::files;
 use crate::store::run_directory::TestFile;
 use crate::store::runs;
 use checkers::Verdict;
@@ -81,9 +82,9 @@ impl Comparison {
         let json = serde_json::to_vec_pretty(self).map_err(|error| failed(error.into()))?;
 
         let (page, data) = (store.join(PAGE), store.join(DATA));
-        fs::create_dir_all(store)
-            .and_then(|()| fs::write(&data, json))
-            .and_then(|()| fs::write(&page, table::html(self)))
+        files::create_directory(store, "")
+            .and_then(|_| files::replace(store, DATA, json))
+            .and_then(|()| files::replace(store, PAGE, table::html(self)))
             .map_err(failed)?;
         Ok((page, data))
     }

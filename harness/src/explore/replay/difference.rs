@@ -3,13 +3,13 @@
 use crate::check::analyze;
 use crate::recorded::run::RecordedRun;
 use crate::run::RunResult;
+use crate::store::run_directory::RunDirectory;
 use history::History;
-use std::path::PathBuf;
 
 /// What a repetition is compared with. It is noted beforehand, because the new run takes over the link `latest`.
 pub struct Original<'r> {
     run: &'r RecordedRun,
-    history: Option<PathBuf>,
+    directory: Option<RunDirectory>,
     environment_changes: Option<String>,
 }
 
@@ -37,7 +37,7 @@ impl<'r> Original<'r> {
     pub fn of(run: &'r RecordedRun) -> Original<'r> {
         Original {
             run,
-            history: run.run_directory.history_path().canonicalize().ok(),
+            directory: run.run_directory.path.join(".").canonicalize().ok().map(|path| RunDirectory { path }),
             environment_changes: maelstrom::environment_changes(
                 &run.run_directory.path,
                 run.test.simulated_servers,
@@ -52,7 +52,7 @@ impl<'r> Original<'r> {
             if *digest == repeated.analysis.digest {
                 return HistoryMatch::Same;
             }
-            let recorded = self.history.and_then(|path| analyze::read(&path).ok());
+            let recorded = self.directory.and_then(|run| analyze::read_recorded(&run).ok());
             let first_event = recorded.and_then(|recorded| first_difference(&recorded.0, &repeated.history));
             HistoryMatch::Different { reason: reason(self.run), first_event }
         });

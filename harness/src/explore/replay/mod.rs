@@ -11,10 +11,11 @@ use crate::recorded::run::RecordedRun;
 use crate::run::{Executor, PreparedTest, Reporter, Silent, Test, extension};
 use crate::spec::faults::PLAN_FILE;
 use crate::spec::{Branch, Faults, Operations, TestSpec};
+use crate::store::files;
+use crate::store::run_directory::HISTORY_FILE;
 use cluster::HarnessError;
 use history::Time;
 use repeated_runs::{RepeatedRuns, RunListener};
-use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -83,7 +84,8 @@ impl<'r> Replay<'r> {
         stop: &AtomicBool,
         stopped: impl Fn(Option<usize>),
     ) -> Result<(), HarnessError> {
-        let recorded = fs::read(self.run.run_directory.history_path()).unwrap_or_default();
+        let recorded =
+            files::optional(files::read(&self.run.run_directory.path, HISTORY_FILE)).unwrap_or_default();
         self.prepare()?.open_shell(until, reporter, stop, |history| {
             let events = history.iter().filter(|byte| **byte == b'\n').count();
             stopped(recorded.starts_with(history).then_some(events));

@@ -5,11 +5,11 @@ use super::plan::{self, SweepPlan};
 use crate::recorded::trust::{self, Consent};
 use crate::spec::passwords;
 use crate::spec::syntax::Syntax;
+use crate::store::files;
 use crate::store::run_directory::create_numbered;
 use crate::store::seal::seal;
 use cluster::HarnessError;
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The name of the file with the plan of a sweep.
@@ -35,13 +35,13 @@ fn create_at(store: &Path, started: &str, plan: &SweepPlan) -> Result<PathBuf, H
 
     let failed =
         |error: std::io::Error| HarnessError::new(format!("create a sweep in {}", store.display()), error);
-    fs::create_dir_all(store).map_err(failed)?;
+    files::create_directory(store, "").map_err(failed)?;
     let directory = create_numbered(store, &name).map_err(failed)?;
 
     let text =
         serde_json::to_string_pretty(&plan.without_passwords()).map_err(|error| failed(error.into()))?;
-    fs::write(directory.join(SEAL), seal(&directory, &text)).map_err(failed)?;
-    fs::write(directory.join(PLAN), text).map_err(failed)?;
+    files::replace(&directory, SEAL, seal(&directory, &text)).map_err(failed)?;
+    files::replace(&directory, PLAN, text).map_err(failed)?;
     Ok(directory)
 }
 
@@ -66,31 +66,27 @@ pub fn resume(sweep: &Path, syntax: &dyn Syntax, consent: &dyn Consent) -> Resul
 
 /// Returns whether the sweep was created in this directory.
 fn is_own(sweep: &Path) -> bool {
-    let read = |name| fs::read_to_string(sweep.join(name)).unwrap_or_default();
+    let read = |name| files::read_text(sweep, name).unwrap_or_default();
     read(SEAL) == seal(sweep, &read(PLAN))
 }
 
 /// Checks that what is written and deleted in a sweep from elsewhere stays in its directory.
 ///
 /// # Errors
-/// If it has a link that Tribunal would follow.
+/// If it has a link that leads out of it, or a pipe.
 pub fn refuse_foreign_links(sweep: &Path) -> Result<(), HarnessError> {
-    // A store has a link `latest`, which is replaced but never followed.
-    let is_followed = |path: &PathBuf| path.is_symlink() && !path.ends_with("latest");
-    let folders = [sweep.to_owned(), sweep.join(SMALLEST)];
-    let entries = folders.into_iter().flat_map(fs::read_dir).flatten().flatten();
-
-    match entries.map(|entry| entry.path()).find(is_followed) {
-        Some(link) if !is_own(sweep) => {
-            let why = format!(
-                "it was created elsewhere, and {} is a link, which may lead to your own files",
-                link.display()
-            );
-            Err(HarnessError::new(format!("use the sweep in {}", sweep.display()), why)
-                .advise("Remove the link."))
-        }
-        _ => Ok(()),
+    // The user may have moved the runs of an own sweep to another disk.
+    if is_own(sweep) {
+        return Ok(());
     }
+
+    let names = ["", SMALLEST].into_iter().flat_map(|folder| files::list(sweep, folder)).flatten();
+    // A store has a link `latest`, which is replaced but never followed.
+    let vetted = names.filter(|name| !name.ends_with("latest")).try_for_each(|name| files::vet(sweep, name));
+    vetted.map_err(|error| {
+        let why = format!("it was created elsewhere, and {error}");
+        HarnessError::new(format!("use the sweep in {}", sweep.display()), why)
+    })
 }
 
 /// Reads the plan of the sweep in this directory.
@@ -103,7 +99,7 @@ pub fn read_plan(sweep: &Path) -> Result<SweepPlan, HarnessError> {
         HarnessError::new(format!("read {}", path.display()), why)
             .advise("Name a directory that `tribunal sweep` created.")
     };
-    let bytes = fs::read(&path).map_err(|error| failed(error.to_string()))?;
+    let bytes = files::read(sweep, PLAN).map_err(|error| failed(error.to_string()))?;
     serde_json::from_slice(&bytes).map_err(|error| failed(error.to_string()))
 }
 

@@ -4,11 +4,12 @@ use crate::check::reach::Reach;
 use crate::explore::Conclusion;
 use crate::report::count::counted;
 use crate::spec::command;
+use crate::store::files;
 use cluster::HarnessError;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::fs::{self, File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -111,10 +112,7 @@ impl ResultsFile {
     pub fn open(sweep: &Path) -> Result<ResultsFile, HarnessError> {
         let path = sweep.join(FILE);
         let failed = |error: std::io::Error| HarnessError::new(format!("write {}", path.display()), error);
-        if path.is_symlink() {
-            return Err(failed(std::io::Error::other("it is a link; replace it by a copy")));
-        }
-        let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(failed)?;
+        let mut file = files::append(sweep, FILE).map_err(failed)?;
         // Other errors mean that the file system has no locks.
         if let Err(TryLockError::WouldBlock) = file.try_lock() {
             let doing = format!("continue the sweep in {}", sweep.display());
@@ -122,7 +120,7 @@ impl ResultsFile {
             return Err(error.advise("Wait until that process has ended, or end it."));
         }
         // The last line is incomplete if the sweep was killed while writing it.
-        let written = fs::read(&path).map_err(|error| unreadable(&path, &error))?;
+        let written = files::read(sweep, FILE).map_err(|error| unreadable(&path, &error))?;
         if written.last().is_some_and(|last| *last != b'\n') {
             file.write_all(b"\n").map_err(failed)?;
         }
@@ -167,7 +165,7 @@ impl Drop for ResultsFile {
 /// If the file cannot be read, or a line is damaged.
 pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
     let path = sweep.join(FILE);
-    let bytes = match fs::read(&path) {
+    let bytes = match files::read(sweep, FILE) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         read => read.map_err(|error| unreadable(&path, &error))?,
     };
@@ -201,8 +199,8 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
 fn found_in(sweep: &Path, run: PathBuf) -> PathBuf {
     // Such as runs/17/raft-register/20260314T092653.589.
     let below = run.iter().skip(run.iter().count().saturating_sub(4));
-    let moved = sweep.join(below.collect::<PathBuf>());
-    if moved.is_dir() { moved } else { run }
+    let below: PathBuf = below.collect();
+    if files::metadata(sweep, &below).is_ok_and(|found| found.is_dir()) { sweep.join(below) } else { run }
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> HarnessError {
@@ -343,6 +341,7 @@ pub fn reached(results: &[TestLine]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     fn line(seed: u32, verdict: &str, what: &str) -> TestLine {
         let test = ["test", "raft", "--bug", "b", "--seed", &seed.to_string()].map(str::to_owned).to_vec();

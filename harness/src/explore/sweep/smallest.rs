@@ -8,6 +8,7 @@ use crate::explore::{Conclusion, Listener};
 use crate::recorded::run::RecordedRun;
 use crate::run::Silent;
 use crate::spec::{TestSpec, passwords};
+use crate::store::files;
 use crate::store::portable::{self, Portable};
 use cluster::HarnessError;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,11 +53,14 @@ impl Sweep {
             catch_unwind(AssertUnwindSafe(|| self.shrink_run(&open(path).ok()?, path, stop))).ok()?
         };
 
+        // The results of a downloaded sweep may name any directory of this machine.
+        let is_kept = |path: &&Path| files::contains(&self.directory.join(kept_runs::TESTS), path);
+
         let mut smallest = Smallest::default();
         for (name, line) in first_anomalies(results, &cheap).into_iter().take(MAX_SHRUNK) {
             if !stop.load(Ordering::Relaxed) {
                 listener.status(&format!("shrinking {name}"));
-                if let Some(found) = line.run.as_deref().and_then(shrink) {
+                if let Some(found) = line.run.as_deref().filter(is_kept).and_then(shrink) {
                     smallest.runs.insert(name, found);
                 }
             }
@@ -105,6 +109,48 @@ fn first_anomalies<'r>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::syntax::CommandLine;
+    use crate::explore::sweep::directory;
+    use serde_json::json;
+    use std::cell::RefCell;
+
+    /// Shrinks three different anomalies, of which the second is one of real processes. Returns the stores whose runs were
+    /// opened, and the number of unfinished searches.
+    fn opened(is_interrupted: bool) -> (Vec<String>, usize) {
+        let local = json!({"systems": ["raft"], "options": ["--on", "local"]});
+        let suite = json!({"seeds": "2", "test": [{"systems": ["raft"]}, local]});
+        let plan = serde_json::from_value(json!({"suite": suite, "shard": [0, 1]})).unwrap();
+        let store = tempfile::tempdir().unwrap();
+        let sweep =
+            Sweep::open(directory::create(store.path(), &plan).unwrap(), &plan, &CommandLine).unwrap();
+
+        let results =
+            [("sim", "1", "a"), ("local", "1", "b"), ("sim", "2", "c")].map(|(target, seed, name)| {
+                let test = ["test", "raft", "--on", target, "--seed", seed].map(str::to_owned).to_vec();
+                let run =
+                    files::create_directory(&sweep.directory, Path::new(kept_runs::TESTS).join(name)).ok();
+                TestLine { run, ..TestLine::of(test, "invalid", name) }
+            });
+
+        let (stop, opened) = (Arc::new(AtomicBool::new(false)), RefCell::new(Vec::new()));
+        let open = |path: &Path| {
+            opened.borrow_mut().push(path.file_name().unwrap().display().to_string());
+            stop.store(is_interrupted, Ordering::Relaxed);
+            Err(HarnessError::new("open it", "it is empty"))
+        };
+        let unfinished = sweep.shrink(&results, open, &stop, &Silent).unfinished;
+        (opened.take(), unfinished)
+    }
+
+    #[test]
+    fn simulated_anomalies_are_shrunk_also_beside_real_processes() {
+        assert_eq!(opened(false), (vec!["a".to_owned(), "c".to_owned()], 0));
+    }
+
+    #[test]
+    fn an_interrupted_sweep_shrinks_no_further_anomaly() {
+        assert_eq!(opened(true), (vec!["a".to_owned()], 2));
+    }
 
     #[test]
     fn an_anomaly_that_real_processes_had_too_is_shrunk_in_the_simulator() {

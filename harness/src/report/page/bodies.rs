@@ -1,8 +1,7 @@
 //! The bodies of the messages between nodes, which the page shows at their arrows.
 
+use crate::store::files;
 use maelstrom::{JOURNAL, Record};
-use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::ops::Range;
 use std::path::Path;
 
@@ -15,13 +14,10 @@ const MAX_CHARACTERS: usize = 400;
 pub fn read(run: &Path, nodes: &[String], shown: &Range<usize>, near: usize) -> (usize, Vec<String>) {
     let first =
         near.saturating_sub(MAX_BODIES / 2).min(shown.end.saturating_sub(MAX_BODIES)).max(shown.start);
-    // In a downloaded run, a link could put any file of this machine into the page.
-    let file = Some(run.join(JOURNAL))
-        .filter(|path| path.is_file() && !path.is_symlink())
-        .and_then(|path| File::open(path).ok());
-    let lines = file.into_iter().flat_map(|file| BufReader::new(file).lines().map_while(Result::ok));
-    let body = |line: String| {
-        let record: Record<'_> = serde_json::from_str(&line).ok()?;
+    let lines =
+        files::optional(files::open(run, JOURNAL)).into_iter().flat_map(files::lines).map_while(Result::ok);
+    let body = |line: Vec<u8>| {
+        let record: Record<'_> = serde_json::from_slice(&line).ok()?;
         let is_between_nodes =
             [record.src, record.dest].iter().all(|name| nodes.iter().any(|node| node == name));
         is_between_nodes.then(|| record.body.get().chars().take(MAX_CHARACTERS).collect())

@@ -1,13 +1,19 @@
 //! Records how the logs of the nodes grow, which gives a time to lines that have none.
 
+use crate::store::files;
 use history::{NodeId, Time};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 /// The name of the file beside a log. Each line has a time in nanoseconds, and the size of the log in bytes.
 const FILE: &str = "log.sizes";
+
+/// Returns the directory of a node, from that of its run.
+pub fn folder(node: NodeId) -> PathBuf {
+    format!("nodes/n{}", node.0).into()
+}
 
 /// Writes the sizes of the logs of a run.
 pub struct SizeWriter {
@@ -23,10 +29,12 @@ impl SizeWriter {
     /// Records the size of each log that has changed.
     pub fn record(&mut self, now: Time, nodes: &[NodeId]) {
         for node in nodes {
-            let folder = self.run.join(format!("nodes/n{}", node.0));
-            let Ok(size) = fs::metadata(folder.join("node.log")).map(|log| log.len()) else { continue };
+            let folder = folder(*node);
+            let Ok(size) = fs::metadata(self.run.join(&folder).join("node.log")).map(|log| log.len()) else {
+                continue;
+            };
             if self.last.insert(*node, size) != Some(size) {
-                let file = File::options().create(true).append(true).open(folder.join(FILE));
+                let file = files::append(&self.run, folder.join(FILE));
                 // The sizes only illustrate a run, so it goes on without them.
                 let _lost =
                     file.and_then(|mut file| file.write_all(format!("{} {size}\n", now.0).as_bytes()));
@@ -40,10 +48,9 @@ impl SizeWriter {
 pub struct LogSizes(Vec<(Time, u64)>);
 
 impl LogSizes {
-    /// Reads the sizes that are beside a log; older runs have none.
-    pub fn beside(log: &Path) -> LogSizes {
-        let file = Some(log.with_file_name(FILE)).filter(|file| file.is_file());
-        let text = file.and_then(|file| fs::read_to_string(file).ok()).unwrap_or_default();
+    /// Reads the sizes of the log in the [`folder`] of a node; older runs have none.
+    pub fn read(run: &Path, folder: &Path) -> LogSizes {
+        let text = files::optional(files::read_text(run, folder.join(FILE))).unwrap_or_default();
         let row = |line: &str| {
             let (time, size) = line.split_once(' ')?;
             Some((Time(time.parse().ok()?), size.parse().ok()?))

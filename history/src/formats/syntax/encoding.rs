@@ -18,6 +18,9 @@ pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// The error for text in a legacy code page.
 pub(crate) const NOT_UTF8: &str = "not UTF-8: save the file as UTF-8 (iconv -f WINDOWS-1252 -t UTF-8)";
 
+/// The length of the longest text that [`read_text`] takes from a pipe, in bytes.
+const MAX_PIPED_TEXT: u64 = 64 << 20;
+
 /// Reads a small text file that a user has named, and decodes it like [`decode_text`].
 ///
 /// # Errors
@@ -27,7 +30,17 @@ pub fn read_text(path: &Path) -> Result<String, String> {
     if path.is_dir() {
         return Err("it is a directory: name the file itself".to_owned());
     }
-    decode_text(&fs::read(path).map_err(|error| error.to_string())?)
+
+    let mut bytes = Vec::new();
+    let is_whole = fs::File::open(path).and_then(|file| {
+        // A pipe or a device has no length, and may never end.
+        let mut limited = (&file).take(file.metadata()?.len().max(MAX_PIPED_TEXT) + 1);
+        limited.read_to_end(&mut bytes).map(|_| limited.limit() > 0)
+    });
+    if !is_whole.map_err(|error| error.to_string())? {
+        return Err(format!("it goes on after {} MiB: save it, and name that file", MAX_PIPED_TEXT >> 20));
+    }
+    decode_text(&bytes)
 }
 
 /// Decodes a small text file, such as a plan, a hosts file or a list of records: UTF-8 with or without a byte order mark,
