@@ -1,9 +1,9 @@
 //! Checks a history in any supported format while reading it, without keeping all of it in memory.
 
 use crate::check::analyze::{Analysis, AnomalyEvent};
+use crate::check::events::Events;
 use crate::check::original_names;
-use crate::check::read_ahead;
-use crate::check::read_history::{Cores, OpenedHistory, Timed, Unread, open, scan_until, truncation_note};
+use crate::check::read_history::{Cores, Timed, Unread, open, scan_until, truncation_note};
 use crate::check::statistics::Statistics;
 use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
@@ -11,7 +11,7 @@ use checkers::catalog::{self, ExtraInput, Guess};
 use checkers::{Anomaly, Budget, Checker, CheckerSet, Invariants, Report, UnexpectedExits, Verdict};
 use cluster::HarnessError;
 use history::formats::{Format, Interpreted, Mapping, Options, Reader, Scanned, VersionCheck};
-use history::jsonl::{self, ReadError};
+use history::jsonl::ReadError;
 use history::{Event, History, Naming, Sequence, TimedEvent};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -91,12 +91,18 @@ pub fn check(
 ) -> Result<Attempt, Unread> {
     // The checkers must exist before the first event is read, but the model is known only from the operations.
     // Therefore the beginning is read twice.
-    let mut guess = match &request.model {
-        Some(_) => Guess::default(),
-        None => first_guess(source, reader, request)?,
+    let mut events = Events::of(source, reader, request.time)?;
+    let mut guess = match (&request.model, &events.kept) {
+        (Some(_), _) => Guess::default(),
+        (None, None) => first_guess(source, reader, request)?,
+        (None, Some(kept)) => {
+            let mut guess = Guess::default();
+            kept.iter().for_each(|(_, entry)| guess.observe(&entry.event));
+            guess
+        }
     };
     loop {
-        let (attempt, whole) = read(source, reader, request, &guess, insist, progress)?;
+        let (attempt, whole) = read(&mut events, request, &guess, insist, progress)?;
         match attempt {
             Some(mut attempt) => {
                 if let (Attempt::Checked(checked, _), Some(_)) = (&mut attempt, &request.model) {
@@ -200,24 +206,22 @@ fn unchecked(models: &[String], present: &[&str]) -> Option<String> {
 /// Reads a file once and checks it against the models in `guess`. Also returns a guess from the whole file. If that names
 /// other models, the file is not checked and must be read again.
 fn read(
-    source: &HistoryFile,
-    reader: &Reader,
+    events: &mut Events<'_>,
     request: &CheckRequest,
     guess: &Guess,
     insist: bool,
     progress: &mut dyn FnMut(usize),
 ) -> Result<(Option<Attempt>, Guess), Unread> {
-    let format = reader.format;
-    let OpenedHistory { lines, source: content, .. } = open(source, Some(format))?;
+    let (reader, format) = (events.reader, events.reader.format);
     let (models, made) = checkers(format, request, guess)?;
     let mut checkers: Vec<&dyn Checker> = made.iter().map(AsRef::as_ref).collect();
     if format == Format::Jsonl {
         checkers.extend([&Invariants as &dyn Checker, &UnexpectedExits]);
     }
     let mut checker_set = CheckerSet::new(&checkers, request.bytes);
-    checker_set.reserve(lines);
+    checker_set.reserve(events.estimated_count()?);
     let (mut sequence, mut whole) = (Sequence::default(), Guess::default());
-    let read = read_ahead::scan(reader, Timed::new(content, request.time), |line, entry| {
+    let read = events.scan(request.time, |line, entry| {
         let index = sequence.len();
         let admitted = sequence.admit(entry.time, &entry.event);
         admitted.map_err(|source| ReadError::Malformed { line, source })?;
@@ -241,9 +245,9 @@ fn read(
         return Ok((None, whole));
     }
     let torn = truncation_note(&read.scanned, format);
-    let Scanned { names, labels: events, skipped, warnings, .. } = std::mem::take(&mut read.scanned);
+    let Scanned { names, labels, skipped, warnings, .. } = std::mem::take(&mut read.scanned);
     checker_set.set_id_info(names.id_info());
-    let naming = Arc::new(Naming { names, events });
+    let naming = Arc::new(Naming { names, events: labels });
     let mut shown =
         NamedEvents { naming: &naming, anomaly_events: Vec::new(), original_names: BTreeMap::new() };
     let reports = naming.scope(|| {
@@ -257,7 +261,7 @@ fn read(
                 let entries = named.iter().filter_map(|at| Some((*at, history.entries().get(*at)?)));
                 entries.for_each(|(at, entry)| shown.add(at, entry));
             }
-            None => read_named_events(source, reader, &named, &mut shown)?,
+            None => events.pick(&named, |at, entry| shown.add(at, entry))?,
         }
         // Freeing a large history takes long, so a thread does it if one can be started.
         drop(std::thread::Builder::new().spawn(move || drop(history)));
@@ -385,28 +389,4 @@ fn checker(
     request: &CheckRequest,
 ) -> Result<Box<dyn Checker>, String> {
     catalog::lookup(model)?.checker_with(expect, format.has_time(), request.extra_input.clone())
-}
-
-/// Reads the file again to collect the events that anomalies refer to.
-fn read_named_events(
-    file: &HistoryFile,
-    reader: &Reader,
-    named: &BTreeSet<usize>,
-    shown: &mut NamedEvents<'_>,
-) -> Result<(), String> {
-    let Some(last) = named.last() else { return Ok(()) };
-    let OpenedHistory { source, .. } = open(file, Some(reader.format))?;
-    if reader.format == Format::Jsonl {
-        let picked = jsonl::pick(source, named, |index, entry| shown.add(index, &entry));
-        return picked.map_err(|error| error.to_string());
-    }
-    let mut index = 0;
-    let scanned = scan_until(reader, source, Cores::All, |_, entry| {
-        if named.contains(&index) {
-            shown.add(index, &entry);
-        }
-        index += 1;
-        Ok(if index <= *last { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-    });
-    scanned.map(|_| ()).map_err(|error| error.to_string())
 }

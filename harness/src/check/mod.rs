@@ -2,6 +2,7 @@
 
 pub mod analyze;
 pub mod check_file;
+mod events;
 pub mod extra_input;
 pub mod fault_results;
 pub(crate) mod limits;

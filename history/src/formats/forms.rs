@@ -65,7 +65,10 @@ pub(super) fn name(tape: &Tape, at: usize) -> Result<String, String> {
 
 /// Returns the integer that a string contains; `None` if it contains anything else, or leading zeros.
 pub(super) fn digits(text: &str) -> Option<i64> {
-    text.parse().ok().filter(|number: &i64| number.to_string() == text)
+    match text.as_bytes() {
+        [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..] => text.parse().ok(),
+        _ => None,
+    }
 }
 
 /// Parses a number with a point or an exponent. Large integers have neither and stay exact.

@@ -1,7 +1,7 @@
 //! Gives meaning to records of any shape, by a [`Mapping`] that is completed from the whole file.
 //!
 //! The records are kept in a [`Sheet`]. [`fields`] decides which field has which role, [`meaning`] what each record says,
-//! and [`timeline`] pairs and orders the records. The result are records of Jepsen, which are converted like any others.
+//! and [`timeline`] pairs and orders the records. The result are [`records`] of Jepsen, which are converted like any others.
 //! [`unread`] accounts for the fields that remain.
 
 mod dates;
@@ -16,6 +16,7 @@ mod meaning;
 mod month_names;
 mod notation;
 mod numbers;
+mod records;
 mod sheet;
 mod spans;
 mod suspicions;
@@ -27,18 +28,13 @@ mod values;
 mod versions;
 
 use super::jepsen::RecordConverter;
-use super::numbering::LabelUnit;
-use super::syntax::lexer::Tape;
 use super::syntax::table::Layout;
-use super::syntax::times;
-use super::vocabulary::{KEPT_FIELDS, Role};
-use super::{Interpreted, Mapping, OtherReading, ReadError, Suspicion, forms, mapping};
+use super::{Interpreted, Mapping, OtherReading, ReadError, Suspicion, mapping};
 use fields::{Columns, Fields};
 use locks::Leases;
-use meaning::Entry;
+use records::Records;
 pub(super) use sheet::Sheet;
-use std::fmt::Write;
-use timeline::{Operation, Step, Timeline};
+use timeline::{Operation, Timeline};
 use values::Values;
 
 /// What the user must know about how a file was read.
@@ -147,28 +143,7 @@ pub(super) fn convert(
     suspicions.append(&mut notes.suspicions);
     notes.entries.append(&mut notes.details);
 
-    let unit = label_unit(&entries, sheet);
-    let all_times = || timeline.steps.iter().filter_map(|step| step.time);
-    let bounds = [all_times().min(), all_times().max()].map(Option::unwrap_or_default);
-    let has_fractions = all_times().any(|time| time % times::ONE != 0);
-    // Integers are nanoseconds, as in Jepsen, and fractions are seconds.
-    let usual_unit = if has_fractions { times::ONE } else { 1 };
-    let time_unit = spans::time_unit(&fields, mapping).or(leases.time_unit).unwrap_or(usual_unit);
-    let time = |step: &Step| step.time.map(|time| times::nanoseconds(time, bounds, time_unit));
-    let mut tape = Tape::default();
-    for is_survey in [true, false] {
-        for step in &timeline.steps {
-            let (line, text) = record(step, &timeline, &values, &leases, unit, time(step));
-            tape.parse_form(text.as_bytes(), sheet.syntax).map_err(|why| ReadError::Garbled { line, why })?;
-            if is_survey { converter.survey(&tape) } else { converter.read(line, &tape)? }
-        }
-        if is_survey {
-            converter.begin_mapped(unit)?;
-        }
-        if mapping.digits_are_numbers == Some(false) {
-            converter.calls.names.allow_lost_types();
-        }
-    }
+    Records::new(&entries, &timeline, &values, &leases, mapping).pass_to(&mut converter, mapping)?;
 
     let mut read = converter.finish(torn)?;
     let guessed =
@@ -179,66 +154,6 @@ pub(super) fn convert(
     read.scanned.skipped += skipped;
     let Notes { guesses, other, is_excerpt, .. } = notes;
     Ok(Interpreted { guesses, other, suspicions, is_excerpt, versions, ..read })
-}
-
-/// Returns what identifies a record for the user.
-fn label_unit(entries: &[Entry<'_>], sheet: &Sheet) -> LabelUnit {
-    if entries.iter().all(|entry| entry.index >= Some(0)) && entries.is_sorted_by(|a, b| a.index < b.index) {
-        LabelUnit::Index
-    } else if sheet.rows.is_sorted_by(|a, b| a.line < b.line || a.number == b.number) {
-        LabelUnit::Line
-    } else {
-        LabelUnit::Record
-    }
-}
-
-/// Returns the line of a step, and the text of its record of Jepsen. With quoted names it is both EDN and JSON for the lexer.
-fn record(
-    step: &Step,
-    timeline: &Timeline<'_>,
-    values: &Values<'_>,
-    leases: &Leases,
-    unit: LabelUnit,
-    time: Option<i64>,
-) -> (usize, String) {
-    let operation = &timeline.operations[step.operation];
-    let entry = if step.is_call { operation.first } else { operation.done.unwrap_or(operation.first) };
-    let (row, fields) = (entry.row, values.fields);
-    let label = match unit {
-        LabelUnit::Index => entry.index.unwrap_or_default() as usize,
-        LabelUnit::Line => row.line,
-        _ => row.number,
-    };
-    let (kind, value) =
-        if step.is_call { ("invoke", values.argument(operation)) } else { values.outcome(operation) };
-    let (key, value) = keys::place(values, operation, value);
-    let mut text = format!(r#"{{"index" {label} "type" "{kind}" "f" "{}""#, operation.first.function);
-    let time = time.map(|time| time.to_string());
-    let lease = leases.milliseconds.get(&step.operation).map(i128::to_string);
-    let named = [
-        ("lease-ms", lease.as_deref()),
-        (
-            "fencing-token",
-            fields
-                .cell(row, Role::Token)
-                .map(sheet::word)
-                .filter(|token| forms::digits(token.trim_end_matches(".0")).is_some()),
-        ),
-        ("process", operation.process.as_deref()),
-        ("key", key.as_deref()),
-        ("value", value.as_deref()),
-        ("error", fields.cell(row, Role::Error)),
-        ("time", time.as_deref()),
-        ("final?", entry.is_final.then_some("true")),
-    ];
-    let kept =
-        KEPT_FIELDS.iter().map(|name| (*name, fields.sheet.column(name).and_then(|column| row.cell(column))));
-    for (name, cell) in named.into_iter().chain(kept) {
-        if let Some(cell) = cell {
-            let _ = write!(text, " \"{name}\" {cell}");
-        }
-    }
-    (row.line, text + "}")
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use super::jepsen::RecordConverter;
 use super::syntax::lexer::{Syntax, Tape};
-use super::syntax::{records, table};
+use super::syntax::records;
+use super::syntax::table::{self, Rows};
 use super::{Format, Mapping, Options, ReadError, Scanned, log, mapped};
 use crate::TimedEvent;
 use crate::jsonl::Torn;
@@ -151,10 +152,12 @@ impl Reader {
         }
         let mapping = self.mapping.clone().unwrap_or_default();
         let mut sheet = mapped::Sheet::new(self, &mapping);
-        let mut add = |line, tape: &Tape| sheet.add(line, tape);
         let layout = match self.is_table {
-            true => table::each(source.reader(), &mapping.names(), &mut add)?,
-            false => table::Layout { torn: self.each_record(source, add)?, ..table::Layout::default() },
+            true => table::each(source.reader(), &mapping.names(), &mut sheet)?,
+            false => table::Layout {
+                torn: self.each_record(source, |line, tape| sheet.add(line, tape))?,
+                ..table::Layout::default()
+            },
         };
         mapped::convert(sheet, &layout, &mapping, RecordConverter::new(self, visit))
     }

@@ -46,6 +46,9 @@ impl Role {
     /// The roles that only some functions have. They choose their fields when the functions are known.
     pub const DETAILS: [Role; 4] = [Role::Applied, Role::Token, Role::Lease, Role::Version];
 
+    /// The number of roles.
+    pub const COUNT: usize = Role::ALL.len() + Role::DETAILS.len();
+
     /// Returns the name of the role in a mapping.
     pub fn name(self) -> &'static str {
         match self {
@@ -109,7 +112,15 @@ pub(super) const KEPT_FIELDS: [&str; 6] =
 
 /// Returns a name in lower case and without punctuation.
 pub(super) fn plain(name: &str) -> String {
-    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+    let mut plain = String::with_capacity(name.len());
+    for letter in name.chars() {
+        match letter {
+            'a'..='z' | '0'..='9' => plain.push(letter),
+            _ if letter.is_alphanumeric() => plain.extend(letter.to_lowercase()),
+            _ => {}
+        }
+    }
+    plain
 }
 
 fn position(words: &str, word: &str) -> Option<usize> {
@@ -118,6 +129,10 @@ fn position(words: &str, word: &str) -> Option<usize> {
 
 /// Splits a text before a unit of time at its end. Returns the first part and the unit in nanoseconds.
 pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
+    if !text.ends_with(['s', 'o', 'c']) {
+        return None;
+    }
+
     let units = [
         "nanoseconds nanos nano ns",
         "microseconds micros us µs",
@@ -132,7 +147,7 @@ pub(super) fn split_unit(text: &str) -> Option<(&str, i128)> {
 
 /// Whether programs write this word for null.
 pub(super) fn means_null(word: &str) -> bool {
-    word == "-" || position("nil null none undefined na", &plain(word)).is_some()
+    word == "-" || matches!(&*plain(word), "nil" | "null" | "none" | "undefined" | "na")
 }
 
 /// Whether programs write this word for an object that does not exist.
@@ -315,16 +330,24 @@ pub(super) enum Kind {
 
 /// Returns the meaning of a type. Only words that say "certainly not done" are failures.
 pub(super) fn kind(word: &str) -> Option<Kind> {
-    let kinds = [
-        (Kind::Invoke, "invoke invoked invocation call start begin request"),
-        (Kind::Ok, "ok success succeeded committed true statuscodeok"),
-        (Kind::Fail, "fail abort aborted rejected"),
-        (Kind::Info, "info unknown indeterminate timeout timedout error err statuscodeerror"),
-        (Kind::Return, "return response complete completed completion end done unset statuscodeunset"),
-        (Kind::Refused, "false failed failure"),
-    ];
-    let word = plain(word);
-    kinds.into_iter().find(|(_, words)| position(words, &word).is_some()).map(|(kind, _)| kind)
+    // Most results are numbers.
+    if let [b'0'..=b'9', ..] = word.as_bytes() {
+        return None;
+    }
+
+    Some(match plain(word).as_bytes() {
+        b"invoke" | b"invoked" | b"invocation" | b"call" | b"start" | b"begin" | b"request" => Kind::Invoke,
+        b"ok" | b"success" | b"succeeded" | b"committed" | b"true" | b"statuscodeok" => Kind::Ok,
+        b"fail" | b"abort" | b"aborted" | b"rejected" => Kind::Fail,
+        b"info" | b"unknown" | b"indeterminate" | b"timeout" | b"timedout" => Kind::Info,
+        b"error" | b"err" | b"statuscodeerror" => Kind::Info,
+        b"return" | b"response" | b"complete" | b"completed" | b"completion" | b"end" | b"done" => {
+            Kind::Return
+        }
+        b"unset" | b"statuscodeunset" => Kind::Return,
+        b"false" | b"failed" | b"failure" => Kind::Refused,
+        _ => return None,
+    })
 }
 
 /// The functions of Jepsen, each followed by other names for it.
@@ -343,8 +366,11 @@ pub(super) fn function(name: &str) -> Option<&'static str> {
 
 /// Whether the value of this function's completion is a result, and not a copy of its argument.
 pub(super) fn has_result(function: &str) -> bool {
-    let functions = "read read-init get txn send poll contains dequeue drain generate fetch next-message echo watch leader ledger";
-    position(functions, function).is_some()
+    has_no_argument(function)
+        || matches!(
+            function.as_bytes(),
+            b"txn" | b"send" | b"poll" | b"contains" | b"echo" | b"watch" | b"leader" | b"ledger"
+        )
 }
 
 /// Whether this function acquires or releases a lock.
@@ -364,5 +390,8 @@ pub(super) fn is_conditional(function: &str) -> bool {
 
 /// Whether this function takes nothing but the name of its object.
 pub(super) fn has_no_argument(function: &str) -> bool {
-    position("read read-init get dequeue drain generate fetch next-message", function).is_some()
+    matches!(
+        function.as_bytes(),
+        b"read" | b"read-init" | b"get" | b"dequeue" | b"drain" | b"generate" | b"fetch" | b"next-message"
+    )
 }

@@ -47,8 +47,9 @@ pub(super) fn columns_for(sheet: &Sheet, roles: &[Role], mapping: &Mapping) -> V
 
 /// Whether a text looks like a number or a date of ISO 8601, which need no rewriting. Most times do.
 fn is_plain(text: &str) -> bool {
-    let mut spaces = 0;
-    for byte in text.as_bytes() {
+    let (mut rest, mut spaces) = (text.as_bytes(), 0);
+    while let [byte, after @ ..] = rest {
+        rest = after;
         match byte {
             b'0'..=b'9' | b'.' | b',' | b'-' | b'+' | b':' | b'T' | b'Z' => {}
             b' ' => spaces += 1,
@@ -64,7 +65,8 @@ fn is_plain(text: &str) -> bool {
 /// If the dates are on several days, and do not show whether the day or the month comes first.
 pub(super) fn rewrite(sheet: &mut Sheet, is_table: bool, mapping: &Mapping) -> Result<(), ReadError> {
     let columns = columns_for(sheet, &[Role::Start, Role::End, Role::Time], mapping);
-    if columns.iter().all(|column| sheet.cells(*column).all(|cell| is_plain(word(cell)))) {
+    let unusual = sheet.with_byte(&columns, |byte| !byte.is_ascii_digit() && !b"\".,-+:TZ".contains(&byte));
+    if unusual.iter().all(|column| sheet.cells(*column).all(|cell| is_plain(word(cell)))) {
         return Ok(());
     }
 

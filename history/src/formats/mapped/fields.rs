@@ -8,7 +8,6 @@ use super::{Notes, flags, locks, numbers, unclear, value_maps, versions};
 use crate::formats::syntax::times;
 use crate::formats::{Mapping, ReadError, forms};
 use rustc_hash::FxHashSet;
-use std::collections::BTreeMap;
 
 /// The number of fields that a message lists.
 const SHOWN_FIELDS: usize = 20;
@@ -16,7 +15,7 @@ const SHOWN_FIELDS: usize = 20;
 /// The columns of each role.
 pub(super) struct Fields<'s> {
     pub sheet: &'s Sheet,
-    columns: BTreeMap<Role, Vec<usize>>,
+    columns: Columns,
     ignored: Vec<usize>,
     /// The roles that the user named.
     given: Vec<Role>,
@@ -25,7 +24,8 @@ pub(super) struct Fields<'s> {
 }
 
 /// The columns of each role, apart from their sheet, so that its cells can be changed.
-pub(super) struct Columns(BTreeMap<Role, Vec<usize>>);
+#[derive(Default)]
+pub(super) struct Columns([Vec<usize>; Role::COUNT]);
 
 impl Columns {
     /// Chooses the columns of the roles that any operation may have.
@@ -40,17 +40,29 @@ impl Columns {
             names.retain(|name| !name.starts_with(value_maps::PREFIX) || sheet.column(name).is_some());
             !names.is_empty()
         });
-        Ok(Columns(Fields::choose(sheet, &mapping, &mut Notes::default())?.columns))
+        Ok(Fields::choose(sheet, &mapping, &mut Notes::default())?.columns)
     }
 
     /// Returns the columns of these roles.
     pub fn of(&self, roles: &[Role]) -> Vec<usize> {
-        roles.iter().filter_map(|role| self.0.get(role)).flatten().copied().collect()
+        roles.iter().flat_map(|role| &self.0[*role as usize]).copied().collect()
+    }
+
+    /// Returns the columns that have any role.
+    fn all(&self) -> impl Iterator<Item = &usize> {
+        self.0.iter().flatten()
     }
 
     /// Returns the cell of a row that has this role.
     pub fn cell<'r>(&self, row: &'r Row, role: Role) -> Option<&'r str> {
-        self.0.get(&role)?.iter().find_map(|column| row.cell(*column))
+        let mut rest = self.0[role as usize].as_slice();
+        while let [column, after @ ..] = rest {
+            if let cell @ Some(_) = row.cell(*column) {
+                return cell;
+            }
+            rest = after;
+        }
+        None
     }
 
     /// Returns the function of Jepsen that a row names.
@@ -73,7 +85,7 @@ impl<'s> Fields<'s> {
     pub fn choose(sheet: &'s Sheet, mapping: &Mapping, notes: &mut Notes) -> Result<Fields<'s>, ReadError> {
         let given = mapping.fields.keys().copied().collect();
         let mut fields =
-            Fields { sheet, columns: BTreeMap::new(), ignored: Vec::new(), given, is_key_joined: false };
+            Fields { sheet, columns: Columns::default(), ignored: Vec::new(), given, is_key_joined: false };
         for (role, names) in &mapping.fields {
             let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
             if let (Role::Key, [name]) = (role, &names[..])
@@ -83,7 +95,7 @@ impl<'s> Fields<'s> {
                 (fields.is_key_joined, names) = (true, name.split('+').collect());
             }
             let columns = names.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
-            fields.columns.insert(*role, columns);
+            fields.columns.0[*role as usize] = columns;
         }
         fields.ignored = mapping.ignored.iter().map(|name| fields.find(name)).collect::<Result<_, _>>()?;
         for role in Role::ALL.into_iter().filter(|role| !mapping.fields.contains_key(role)) {
@@ -100,7 +112,7 @@ impl<'s> Fields<'s> {
             if let Some((_, column)) =
                 ranked.into_iter().find(|(_, column)| fields.fits(*column, role, mapping))
             {
-                fields.columns.insert(role, vec![column]);
+                fields.assign(role, column);
                 if sheet.columns[column] != role.field() || role == Role::Result {
                     notes.entries.push(fields.entry(role, column));
                 }
@@ -116,8 +128,7 @@ impl<'s> Fields<'s> {
             let is_taken = |column: &usize| {
                 let path = &sheet.columns[*column];
                 let is_ignored = |other: &usize| other == column || is_inside(path, &sheet.columns[*other]);
-                self.columns.values().flatten().any(|other| other == column)
-                    || self.ignored.iter().any(is_ignored)
+                self.columns.all().any(|other| other == column) || self.ignored.iter().any(is_ignored)
             };
             let fits = |(_, column): &(usize, usize)| match role {
                 Role::Applied => flags::fits(*column, entries),
@@ -146,7 +157,7 @@ impl<'s> Fields<'s> {
 
     /// Gives a role to a column, after those that have it already.
     pub fn assign(&mut self, role: Role, column: usize) {
-        self.columns.entry(role).or_default().push(column);
+        self.columns.0[role as usize].push(column);
     }
 
     /// Returns the column that the user names. Case and punctuation matter only if several columns fit.
@@ -161,7 +172,10 @@ impl<'s> Fields<'s> {
     /// Whether the values of a column suit a role.
     fn fits(&self, column: usize, role: Role, mapping: &Mapping) -> bool {
         let (sheet, path) = (self.sheet, &self.sheet.columns[column]);
-        let words = || sheet.cells(column).map(word);
+        let words = || {
+            let mut seen = FxHashSet::default();
+            sheet.cells(column).filter(move |cell| seen.insert(*cell)).map(word)
+        };
         let is_kind = |word: &str| mapping.kinds.contains_key(word) || vocabulary::kind(word).is_some();
         let is_function =
             |word: &str| mapping.functions.contains_key(word) || vocabulary::function(word).is_some();
@@ -188,7 +202,7 @@ impl<'s> Fields<'s> {
                 words().any(is_function)
             }
             Role::Result if vocabulary::rank(path, Role::End).is_some() => {
-                !words().all(is_time)
+                !sheet.cells(column).map(word).all(is_time)
                     || sheet.cells(column).count() < sheet.rows.len() / 2
                     || !sheet.has_call_column()
             }
@@ -205,8 +219,7 @@ impl<'s> Fields<'s> {
             let other = &self.sheet.columns[*other];
             other == path || is_inside(path, other)
         };
-        self.columns.values().flatten().chain(&self.ignored).any(covers)
-            || KEPT_FIELDS.contains(&path.as_str())
+        self.columns.all().chain(&self.ignored).any(covers) || KEPT_FIELDS.contains(&path.as_str())
     }
 
     /// Returns the columns without a role that could matter.
@@ -226,7 +239,7 @@ impl<'s> Fields<'s> {
         (0..columns.len()).filter(|column| {
             let path = &columns[*column];
             let is_used = match path.starts_with(value_maps::PREFIX) && !self.sheet.is_named_inside("value") {
-                true => self.columns.values().flatten().chain(&self.ignored).any(|other| other == column),
+                true => self.columns.all().chain(&self.ignored).any(|other| other == column),
                 false => self.is_used(*column),
             };
             !is_used && !vocabulary::is_harmless(path) && !columns.iter().any(|inner| is_inside(inner, path))
@@ -303,10 +316,10 @@ impl<'s> Fields<'s> {
 
     /// Returns the advice to name the fields of these roles.
     pub fn advice(&self, roles: &[Role]) -> String {
-        let known = self
-            .columns
-            .iter()
-            .flat_map(|(role, columns)| columns.iter().map(|column| self.entry(*role, *column)));
+        let all = Role::ALL.into_iter().chain([Role::Applied, Role::Version, Role::Token, Role::Lease]);
+        let known = all.flat_map(|role| {
+            self.columns.0[role as usize].iter().map(move |column| self.entry(role, *column))
+        });
         let open = roles.iter().filter(|role| !self.has(**role)).map(|role| format!("{}=FIELD", role.name()));
         let option = option(&known.chain(open).collect::<Vec<_>>());
         let free = self.list((0..self.sheet.columns.len()).filter(|column| !self.is_used(*column)));
@@ -332,7 +345,7 @@ impl<'s> Fields<'s> {
     }
 
     pub fn has(&self, role: Role) -> bool {
-        self.columns.contains_key(&role)
+        !self.columns.0[role as usize].is_empty()
     }
 
     /// Whether the user named the field of a role.
@@ -342,23 +355,26 @@ impl<'s> Fields<'s> {
 
     /// Returns the path of the first field of a role.
     pub fn path(&self, role: Role) -> Option<&'s str> {
-        Some(&self.sheet.columns[*self.columns.get(&role)?.first()?])
+        Some(&self.sheet.columns[*self.columns.0[role as usize].first()?])
     }
 
     /// Returns the columns that together name the object.
     pub fn key_parts(&self) -> &[usize] {
-        let columns = self.columns.get(&Role::Key).map_or(&[][..], Vec::as_slice);
+        let columns = self.columns.0[Role::Key as usize].as_slice();
         if self.is_key_joined { columns } else { &columns[..columns.len().min(1)] }
     }
 
     /// Returns the cell of a row that has this role, with the path of its field.
     pub fn named_cell<'r>(&self, row: &'r Row, role: Role) -> Option<(&'s str, &'r str)> {
         let named = |column: &usize| Some((self.sheet.columns[*column].as_str(), row.cell(*column)?));
-        self.columns.get(&role)?.iter().find_map(named)
+        match self.columns.0[role as usize].as_slice() {
+            [] => None,
+            columns => columns.iter().find_map(named),
+        }
     }
 
     /// Returns the cell of a row that has this role.
     pub fn cell<'r>(&self, row: &'r Row, role: Role) -> Option<&'r str> {
-        self.columns.get(&role)?.iter().find_map(|column| row.cell(*column))
+        self.columns.cell(row, role)
     }
 }

@@ -57,10 +57,9 @@ pub(super) fn examine(sheet: &mut Sheet, roles: &Columns, name: &str, mapping: &
             _ => (None, "it was left out"),
         };
         notes.warnings.push(format!("line {line} has no newline and counts as cut off, so {how}"));
-        let repair = repair.map(str::to_owned);
-        if let (Some(mut row), Some(cell)) = (sheet.rows.pop(), repair) {
-            row.set(column, cell);
-            sheet.rows.push(row);
+        match repair.map(str::to_owned) {
+            Some(cell) => sheet.set(sheet.rows.len() - 1, name.to_owned(), cell),
+            None => drop(sheet.rows.pop()),
         }
     } else if is_possible {
         notes.warnings.push(format!("line {line} has no newline, so its last cell may have been cut off"));

@@ -7,6 +7,8 @@ use super::fields::Fields;
 use super::sheet::{Row, word};
 use super::{Notes, spans, unclear};
 use crate::formats::syntax::times::{self, Moment};
+use rustc_hash::FxHashMap;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of unknown names that a message lists.
@@ -40,33 +42,49 @@ pub(super) fn entries<'s>(
     mapping: &Mapping,
     notes: &mut Notes,
 ) -> Result<(Vec<Entry<'s>>, u64), ReadError> {
-    let cell = |row: &'s Row, role| fields.cell(row, role).map(word).filter(|word| !word.is_empty());
-    let is_client =
-        |row: &&'s Row| !cell(row, Role::Process).is_some_and(|name| name.eq_ignore_ascii_case("nemesis"));
-    let rows: Vec<&Row> = fields.sheet.rows.iter().filter(is_client).collect();
-    let kinds = kinds(fields, &rows, mapping, notes)?;
-    let kind = |row: &'s Row| cell(row, Role::Type).map_or(Kind::Return, |word| kinds[word]);
-    let skipped = (fields.sheet.rows.len() - rows.len()) as u64;
-    let rows: Vec<&Row> = rows.into_iter().filter(|row| kind(row) != Kind::Ignore).collect();
-    let functions = functions(fields, &rows, mapping, notes)?;
-    let has_calls = kinds.values().any(|kind| *kind == Kind::Invoke);
-    let mut entries = Vec::with_capacity(rows.len());
-    for row in rows {
-        if has_calls && cell(row, Role::Type).is_none() {
-            let why = format!("the record has no :{}", fields.path(Role::Type).unwrap_or_default());
-            return Err(ReadError::Garbled { line: row.line, why });
+    let cell = |row: &'s Row, role| match fields.cell(row, role) {
+        None | Some("\"\"" | ":" | "\":\"") => None,
+        Some(cell) => Some(word(cell)),
+    };
+    let mut clients = Vec::with_capacity(fields.sheet.rows.len());
+    for row in &fields.sheet.rows {
+        let client = cell(row, Role::Process);
+        if !client.is_some_and(|name| name.eq_ignore_ascii_case("nemesis")) {
+            clients.push((row, client));
         }
-        let name = cell(row, Role::Function);
-        entries.push(Entry {
-            row,
-            kind: kind(row),
-            client: cell(row, Role::Process).map(|name| name.strip_suffix(".0").unwrap_or(name)),
-            function: name.map_or("txn", |name| functions[name]),
-            is_final: name
-                .is_some_and(|name| name.get(..5).is_some_and(|first| first.eq_ignore_ascii_case("final"))),
-            index: cell(row, Role::Index).and_then(forms::digits),
-        });
     }
+    let skipped = (fields.sheet.rows.len() - clients.len()) as u64;
+
+    let types = Words::of(fields, clients.iter().map(|(row, _)| *row), Role::Type);
+    let kinds = kinds(fields, &types, mapping, notes)?;
+    let has_calls = kinds.contains(&Kind::Invoke);
+    let (mut entries, mut untyped) = (Vec::with_capacity(clients.len()), None);
+    for ((row, client), number) in clients.into_iter().zip(types.of_rows) {
+        let kind = number.map_or(Kind::Return, |number| kinds[number]);
+        if number.is_none() && untyped.is_none() {
+            untyped = Some(row.line);
+        }
+        if !matches!(kind, Kind::Ignore) {
+            let client = client.map(|name| {
+                if let [.., b'.', b'0'] = name.as_bytes() { &name[..name.len() - 2] } else { name }
+            });
+            let index = cell(row, Role::Index).and_then(forms::digits);
+            entries.push(Entry { row, kind, client, function: "txn", is_final: false, index });
+        }
+    }
+
+    let names = Words::of(fields, entries.iter().map(|entry| entry.row), Role::Function);
+    let functions = functions(fields, (&entries, &names), mapping, notes)?;
+    if let Some(line) = untyped.filter(|_| has_calls) {
+        let why = format!("the record has no :{}", fields.path(Role::Type).unwrap_or_default());
+        return Err(ReadError::Garbled { line, why });
+    }
+    for (entry, number) in entries.iter_mut().zip(names.of_rows) {
+        if let Some(number) = number {
+            (entry.function, entry.is_final) = functions[number];
+        }
+    }
+
     let is_txn = |row: &Row| {
         [Role::Value, Role::Result]
             .iter()
@@ -80,15 +98,27 @@ pub(super) fn entries<'s>(
     Ok((entries, skipped))
 }
 
-/// Returns the different words in the field of a role, each with its first line.
-fn words<'s>(fields: &Fields<'s>, rows: &[&'s Row], role: Role) -> BTreeMap<&'s str, usize> {
-    let mut words = BTreeMap::new();
-    for row in rows {
-        if let Some(word) = fields.cell(row, role).map(word).filter(|word| !word.is_empty()) {
-            words.entry(word).or_insert(row.line);
-        }
+/// The different words in the field of a role, which are few. Each is given its meaning once.
+struct Words<'s> {
+    /// Each word with its number and its first line.
+    all: BTreeMap<&'s str, (usize, usize)>,
+    /// The number of the word in each row.
+    of_rows: Vec<Option<usize>>,
+}
+
+impl<'s> Words<'s> {
+    fn of(fields: &Fields<'s>, rows: impl Iterator<Item = &'s Row>, role: Role) -> Words<'s> {
+        let (mut all, mut of_cells) = (BTreeMap::new(), FxHashMap::default());
+        let number = |row: &'s Row| {
+            let cell = fields.cell(row, role)?;
+            *of_cells.entry(cell).or_insert_with(|| {
+                let (word, next) = (word(cell), all.len());
+                (!word.is_empty()).then(|| all.entry(word).or_insert((next, row.line)).0)
+            })
+        };
+        let of_rows = rows.map(number).collect();
+        Words { all, of_rows }
     }
-    words
 }
 
 /// Returns what the user's mapping says about a word, in any case.
@@ -109,14 +139,15 @@ fn unknown(role: Role, mut words: Vec<(usize, &str)>, choice: &str) -> ReadError
     ReadError::Garbled { line: *line, why }
 }
 
-fn kinds<'s>(
-    fields: &Fields<'s>,
-    rows: &[&'s Row],
+/// Returns the meaning of each type, by its number.
+fn kinds(
+    fields: &Fields<'_>,
+    types: &Words<'_>,
     mapping: &Mapping,
     notes: &mut Notes,
-) -> Result<BTreeMap<&'s str, Kind>, ReadError> {
-    let (mut kinds, mut others) = (BTreeMap::new(), Vec::new());
-    for (word, line) in words(fields, rows, Role::Type) {
+) -> Result<Vec<Kind>, ReadError> {
+    let (mut kinds, mut others) = (vec![Kind::Ignore; types.all.len()], Vec::new());
+    for (&word, &(number, line)) in &types.all {
         // The status of a span is unset, ok or error.
         let of_span = || {
             ["0", "1", "2"]
@@ -143,7 +174,7 @@ fn kinds<'s>(
         let guessed =
             of_event.or_else(|| vocabulary::kind(in_full)).or_else(|| of_span().filter(|_| is_span));
         match (given(&mapping.kinds, word), guessed) {
-            (Some(kind), _) => drop(kinds.insert(word, kind)),
+            (Some(kind), _) => kinds[number] = kind,
             (None, Some(kind)) => {
                 if matches!(kind, Kind::Info | Kind::Refused) && !word.eq_ignore_ascii_case("info") {
                     let unless = if kind == Kind::Refused { " unless it is a cas or of a lock" } else { "" };
@@ -152,7 +183,7 @@ fn kinds<'s>(
                         "an operation of the type {word:?} may have taken effect{unless}; if not, add {fail}"
                     ));
                 }
-                kinds.insert(word, kind);
+                kinds[number] = kind;
             }
             (None, None) => others.push((line, word)),
         }
@@ -161,27 +192,35 @@ fn kinds<'s>(
     if others.is_empty() { Ok(kinds) } else { Err(unknown(Role::Type, others, choice)) }
 }
 
-fn functions<'s>(
-    fields: &Fields<'s>,
-    rows: &[&'s Row],
+/// Returns the function of each name, by its number, and whether it is one of the final phase.
+fn functions(
+    fields: &Fields<'_>,
+    (entries, names): (&[Entry<'_>], &Words<'_>),
     mapping: &Mapping,
     notes: &mut Notes,
-) -> Result<BTreeMap<&'s str, &'static str>, ReadError> {
-    let name = |row: &&'s Row| fields.cell(row, Role::Function).map(word);
-    let value = |row: &&'s Row| fields.cell(row, Role::Value);
-    let has_data = |row: &&&'s Row| {
-        [Role::Key, Role::Value, Role::Result, Role::To].iter().any(|role| fields.cell(row, *role).is_some())
+) -> Result<Vec<(&'static str, bool)>, ReadError> {
+    // Only unknown functions need these passes over the file.
+    let numbers_where = |passes: &dyn Fn(&Row) -> bool| -> BTreeSet<usize> {
+        entries
+            .iter()
+            .zip(&names.of_rows)
+            .filter_map(|(entry, number)| number.filter(|_| passes(entry.row)))
+            .collect()
     };
-    let with_data: BTreeSet<&str> = rows.iter().filter(has_data).filter_map(name).collect();
-    let is_txn = |row: &&&'s Row| {
-        value(row).is_some_and(|value| ["[[:", "[[\""].iter().any(|begin| value.contains(begin)))
-    };
-    let with_txn: BTreeSet<&str> = rows.iter().filter(is_txn).filter_map(name).collect();
-    let all = words(fields, rows, Role::Function);
-    let any_known = all.keys().any(|word| vocabulary::function(word).is_some() || with_data.contains(word));
-    let (mut functions, mut others) = (BTreeMap::new(), Vec::new());
-    for (word, line) in all {
-        let count = || rows.iter().filter(|row| name(row) == Some(word)).count();
+    let with_data = LazyCell::new(|| {
+        let roles = [Role::Key, Role::Value, Role::Result, Role::To];
+        numbers_where(&|row| roles.iter().any(|role| fields.cell(row, *role).is_some()))
+    });
+    let with_txn = LazyCell::new(|| {
+        let is_txn = |value: &str| ["[[:", "[[\""].iter().any(|begin| value.contains(begin));
+        numbers_where(&|row| fields.cell(row, Role::Value).is_some_and(is_txn))
+    });
+    let any_known =
+        names.all.keys().any(|word| vocabulary::function(word).is_some()) || !with_data.is_empty();
+
+    let (mut functions, mut others) = (vec![("", false); names.all.len()], Vec::new());
+    for (&word, &(number, line)) in &names.all {
+        let count = || names.of_rows.iter().filter(|other| **other == Some(number)).count();
         let function = match (given(&mapping.functions, word), vocabulary::function(word)) {
             (Some(Some(function)), _) => function,
             (Some(None), _) => {
@@ -195,9 +234,9 @@ fn functions<'s>(
                 );
                 function
             }
-            _ if with_txn.contains(word) => "txn",
+            _ if with_txn.contains(&number) => "txn",
             // It shows nothing about an object, but it may have changed one.
-            _ if any_known && !with_data.contains(word) && notes.guesses.len() < SHOWN_NAMES => {
+            _ if any_known && !with_data.contains(&number) && notes.guesses.len() < SHOWN_NAMES => {
                 let (count, word) = (count(), quoted(word));
                 let ignore = option(&[format!("function.{word}=ignore")]);
                 notes.guesses.push(format!("left out: {count} records of the unknown function {word:?}; if it changes no object, add {ignore}"));
@@ -208,7 +247,8 @@ fn functions<'s>(
                 continue;
             }
         };
-        functions.insert(word, function);
+        functions[number] =
+            (function, word.get(..5).is_some_and(|first| first.eq_ignore_ascii_case("final")));
     }
     let choice =
         "read, write, cas, delete, add, append, txn, another function of docs/reference/jepsen.md, or ignore";

@@ -7,7 +7,7 @@ use super::values::{Cell, Values, is_error};
 use crate::formats::Mapping;
 use crate::formats::mapping::quoted;
 use crate::formats::vocabulary::{self, Kind, Role};
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
@@ -25,6 +25,22 @@ fn innermost(mut word: &str) -> &str {
     word.trim_end_matches("\\n").trim_end_matches("\\r").trim()
 }
 
+/// How the results of reads relate to the written values.
+pub(super) struct Results {
+    /// The words that reads returned although nothing may have written them, in the order of the history.
+    unwritten: Vec<String>,
+    /// Whether a read returned a written value other than nil.
+    has_written: bool,
+}
+
+/// Returns the [`word`] of a cell, which is copied only if the cell was.
+fn into_word(cell: Cow<'_, str>) -> Cow<'_, str> {
+    match cell {
+        Cow::Borrowed(cell) => Cow::Borrowed(word(cell)),
+        Cow::Owned(cell) => Cow::Owned(word(&cell).to_owned()),
+    }
+}
+
 impl Values<'_> {
     /// Returns the word for a value, without the key that it may name.
     pub fn bare(&self, cell: &str) -> String {
@@ -34,34 +50,56 @@ impl Values<'_> {
 
     /// Returns the suitable words that reads returned although nothing may have written them, in the order of the history.
     pub fn unwritten(&self, operations: &[Operation<'_>], suits: impl Fn(&String) -> bool) -> Vec<String> {
-        let is_read = |operation: &&Operation<'_>| {
-            matches!(operation.first.function, "read" | "get" | "dequeue") && self.kind(operation) == Kind::Ok
-        };
-        let read = operations.iter().filter(is_read).filter_map(|read| Some(self.bare(&self.result(read)?)));
-        let mut words: Vec<String> = read.filter(suits).collect();
-        if !words.is_empty() {
-            let mut known: FxHashSet<String> =
-                self.written(operations).map(|value| word(&value).to_owned()).collect();
-            words.retain(|word| known.insert(word.clone()));
-        }
-        words
+        self.results(operations).unwritten.iter().filter(|word| suits(word)).cloned().collect()
+    }
+
+    fn results(&self, operations: &[Operation<'_>]) -> &Results {
+        self.results.get_or_init(|| {
+            let mut written = FxHashSet::with_capacity_and_hasher(operations.len(), FxBuildHasher);
+            written.extend(self.written(operations).map(into_word));
+
+            let (mut results, mut seen) =
+                (Results { unwritten: Vec::new(), has_written: false }, FxHashSet::default());
+            for read in operations {
+                let is_read = matches!(read.first.function.as_bytes(), b"read" | b"get" | b"dequeue");
+                let Some(result) =
+                    (is_read && self.kind(read) == Kind::Ok).then(|| self.result(read)).flatten()
+                else {
+                    continue;
+                };
+                let word = if self.is_keyed { self.bare(&result).into() } else { into_word(result) };
+                if written.contains(&word) {
+                    results.has_written = results.has_written || self.is_value(&word);
+                } else if seen.insert(word.clone()) {
+                    results.unwritten.push(word.into_owned());
+                }
+            }
+            results
+        })
+    }
+
+    /// Whether a word stands for something other than nil.
+    fn is_value(&self, word: &str) -> bool {
+        !word.is_empty() && word != "nil" && !self.absent.contains(word)
     }
 
     /// Returns the values that changes may have written.
-    fn written(&self, operations: &[Operation<'_>]) -> impl Iterator<Item = String> {
+    fn written<'c>(&self, operations: &[Operation<'c>]) -> impl Iterator<Item = Cow<'c, str>> {
         let changes = operations.iter().filter(|operation| !vocabulary::has_result(operation.first.function));
-        changes.filter_map(|change| self.written_value(change))
+        changes.filter_map(|change| self.written_cell(change))
+    }
+
+    fn written_cell<'c>(&self, change: &Operation<'c>) -> Cell<'c> {
+        let second = |cell: Cow<'c, str>, is_pair: bool| match is_pair {
+            true => self.pair(&cell).map_or(cell, |[_, second]| second.into()),
+            false => cell,
+        };
+        Some(second(second(self.argument(change)?, self.is_keyed), change.first.function == "cas"))
     }
 
     /// Returns the value that a change writes.
     pub fn written_value(&self, change: &Operation<'_>) -> Option<String> {
-        let second = |cell: String, is_pair: bool| {
-            is_pair.then(|| self.pair(&cell)).flatten().map_or(cell, |[_, second]| second)
-        };
-        Some(second(
-            second(self.argument(change)?.into_owned(), self.is_keyed),
-            change.first.function == "cas",
-        ))
+        self.written_cell(change).map(Cow::into_owned)
     }
 
     /// Returns the results that nothing wrote, but that hold a written value in brackets or quotes, each with that value.
@@ -73,7 +111,7 @@ impl Values<'_> {
             return FxHashMap::default();
         }
         let written: FxHashMap<String, String> =
-            self.written(operations).map(|value| (word(&value).to_owned(), value)).collect();
+            self.written(operations).map(|value| (word(&value).to_owned(), value.into_owned())).collect();
         words
             .into_iter()
             .filter_map(|word| Some((word.clone(), written.get(innermost(&word))?.clone())))
@@ -98,7 +136,7 @@ impl Values<'_> {
             vocabulary::means_absent(word) && !self.absent.contains(word) && !(self.is_keyed && word == "nil")
         };
         let mut words: BTreeSet<String> = self.unwritten(operations, is_new).into_iter().collect();
-        if mapping.absent.is_empty() {
+        if mapping.absent.is_empty() && self.fields.has(Role::Error) {
             let errors: BTreeSet<&str> =
                 operations.iter().filter_map(|read| self.error_of_read(read)).collect();
             self.absent_errors = errors
@@ -109,7 +147,10 @@ impl Values<'_> {
             words.extend(self.absent_errors.clone());
         }
         notes.entries.extend(words.iter().take(SHOWN_WORDS).map(|word| format!("nil={}", quoted(word))));
-        self.absent.extend(words);
+        if !words.is_empty() {
+            self.absent.extend(words);
+            self.results.take();
+        }
     }
 
     /// Returns a result in the notation of writes, and with nil in place of a word for it.
@@ -130,6 +171,10 @@ impl Values<'_> {
 
     /// Notes if no read returns a value that was written, and they are several or of another kind than these.
     pub fn note_other_notation(&self, operations: &[Operation<'_>], notes: &mut Notes) {
+        if self.results(operations).has_written {
+            return;
+        }
+
         let is_plain = |operation: &Operation<'_>| {
             matches!(
                 operation.first.function,
@@ -140,8 +185,7 @@ impl Values<'_> {
             .iter()
             .filter(|read| vocabulary::has_result(read.first.function) && self.kind(read) == Kind::Ok);
         let read = reads.filter_map(|read| Some(self.bare(&self.result(read)?)));
-        let read: BTreeSet<String> =
-            read.filter(|word| !word.is_empty() && word != "nil" && !self.absent.contains(word)).collect();
+        let read: BTreeSet<String> = read.filter(|word| self.is_value(word)).collect();
         let written: BTreeSet<String> =
             self.written(operations).map(|value| word(&value).to_owned()).collect();
         let shapes = |words: &BTreeSet<String>| -> BTreeSet<_> {

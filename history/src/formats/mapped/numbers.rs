@@ -19,6 +19,10 @@ const VALUES: [Role; 4] = [Role::Value, Role::Result, Role::From, Role::To];
 /// Returns a number without separators of thousands and with a decimal point; `None` if the text is no number with this
 /// decimal mark.
 fn plain(text: &str, mark: char) -> Option<String> {
+    if !could_be_number(text) {
+        return None;
+    }
+
     let (sign, text) = text.strip_prefix(['-', '−']).map_or(("", text), |rest| ("-", rest));
     let (whole, fraction) = text.split_once(mark).map_or((text, None), |(whole, rest)| (whole, Some(rest)));
     let groups: Vec<&str> = whole.split(|c| c == other(mark) || SPACERS.contains(&c)).collect();
@@ -35,6 +39,20 @@ fn plain(text: &str, mark: char) -> Option<String> {
     let fraction_text = fraction.map(|fraction| format!(".{fraction}")).unwrap_or_default();
     (are_thousands && groups.iter().chain(&fraction).all(is_digits))
         .then(|| format!("{sign}{}{fraction_text}", groups.concat()))
+}
+
+/// Whether a text lacks the letters and colons of names and dates.
+fn could_be_number(text: &str) -> bool {
+    let mut rest = text.as_bytes();
+    while let [..=b'9' | 0x80.., after @ ..] = rest {
+        rest = after;
+    }
+    rest.is_empty()
+}
+
+/// Whether a cell is a number already, and so has at most a decimal point.
+fn is_bare_number(cell: &str) -> bool {
+    matches!(cell.as_bytes(), [b'0'..=b'9' | b'-', ..])
 }
 
 fn other(mark: char) -> char {
@@ -64,7 +82,8 @@ pub(super) fn rewrite(
         roles.iter().any(|role| vocabulary::rank(&sheet.columns[*column], *role).is_some())
     };
     let measures: Vec<usize> = (0..sheet.columns.len()).filter(is_measure).collect();
-    let times = [roles.of(&TIMES), roles.of(&[Role::Duration])].concat();
+    let mut times = [roles.of(&TIMES), roles.of(&[Role::Duration])].concat();
+    times.retain(|column| sheet.cells(*column).any(|cell| !times::is_date(word(cell))));
     // Spreadsheets separate cells by semicolons where the comma is the decimal mark.
     let usual = if separator == ';' { ',' } else { '.' };
     let mark =
@@ -73,9 +92,17 @@ pub(super) fn rewrite(
     for columns in [times, roles.of(&VALUES), roles.of(&[Role::Index]), measures] {
         let fits = marks(sheet, &columns);
         let Some(mark) = fits.iter().find(|fit| **fit == mark).or(fits.first()).copied() else { continue };
-        sheet.rewrite(&columns, |cell| {
+        let has_exponents = !sheet.with_byte(&columns, |byte| byte == b'E').is_empty();
+        let changed = sheet.with_byte(&columns, |byte| b".,-' E".contains(&byte) || !byte.is_ascii());
+        sheet.rewrite(&changed, |cell| {
             let text = word(cell);
-            let is_scientific = text.contains("E+") && text.starts_with(|first: char| first.is_ascii_digit());
+            let is_scientific = has_exponents
+                && text.contains("E+")
+                && text.starts_with(|first: char| first.is_ascii_digit());
+            if !is_scientific && (mark == '.' && is_bare_number(cell) || !could_be_number(text)) {
+                return None;
+            }
+
             let scientific = || text.replace(',', ".").parse::<f64>().ok().map(|number| number.to_string());
             // Leading zeros are part of a name.
             let is_padded = text.bytes().all(|byte| byte.is_ascii_digit());
@@ -83,7 +110,7 @@ pub(super) fn rewrite(
         });
     }
 
-    for column in roles.of(&[Role::Key, Role::Process]) {
+    for column in sheet.with_byte(&roles.of(&[Role::Key, Role::Process]), |byte| byte == b'.') {
         keep_names_apart(sheet, column);
     }
     keep_values_apart(sheet, roles, mapping, notes);
@@ -91,12 +118,17 @@ pub(super) fn rewrite(
 
 /// Returns the decimal marks with which all numbers in these columns can be read.
 fn marks(sheet: &Sheet, columns: &[usize]) -> Vec<char> {
-    let cells = || columns.iter().flat_map(|column| sheet.cells(*column)).map(word);
+    let columns = sheet.with_byte(columns, |byte| matches!(byte, b'.' | b','));
+    let cells = |mark: char| {
+        let cells = columns.iter().flat_map(|column| sheet.cells(*column));
+        cells.filter(move |cell| mark != '.' || !is_bare_number(cell)).map(word)
+    };
     let is_numeric = |text: &&str| {
-        text.contains(['.', ','])
+        could_be_number(text)
+            && text.contains(['.', ','])
             && text.chars().all(|c| c.is_ascii_digit() || ".,-".contains(c) || SPACERS.contains(&c))
     };
-    let fits = |mark: &char| cells().filter(is_numeric).all(|text| plain(text, *mark).is_some());
+    let fits = |mark: &char| cells(*mark).filter(is_numeric).all(|text| plain(text, *mark).is_some());
     ['.', ','].into_iter().filter(fits).collect()
 }
 
@@ -112,7 +144,11 @@ fn guess_mark(
     if let [mark] = marks(sheet, columns)[..] {
         return mark;
     }
-    let instants = roles.of(&TIMES);
+    let mut instants = roles.of(&TIMES);
+    instants.retain(|column| columns.contains(column));
+    if sheet.with_byte(&instants, |byte| matches!(byte, b'.' | b',')).is_empty() {
+        return usual;
+    }
     let cells =
         || instants.iter().flat_map(|column| sheet.cells(*column)).map(word).filter(|text| is_number(text));
     let Some(sample) = cells().find(|text| text.contains(['.', ','])) else { return usual };
@@ -173,14 +209,20 @@ fn keep_names_apart(sheet: &mut Sheet, column: usize) {
 
 /// Makes strings of values such as `1.1` and `1.10` if both are written. If one is only read, they are one number.
 fn keep_values_apart(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping, notes: &mut Notes) {
-    let columns = roles.of(&VALUES);
+    let columns = sheet.with_byte(&roles.of(&VALUES), |byte| byte == b'.');
+    if columns.is_empty() {
+        return;
+    }
+
     let mut spellings: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    let mut written = BTreeSet::new();
+    let (mut written, mut changes) = (BTreeSet::new(), BTreeMap::new());
     for row in &sheet.rows {
         let cells = columns.iter().filter_map(|column| row.cell(*column));
         for cell in cells.filter(|cell| is_fraction(cell) && !cell.ends_with(".0")) {
             spellings.entry(cell.trim_end_matches('0')).or_default().insert(cell);
-            if roles.function(row, mapping).is_some_and(|function| !vocabulary::has_result(function)) {
+            let is_change =
+                || roles.function(row, mapping).is_some_and(|function| !vocabulary::has_result(function));
+            if *changes.entry(roles.cell(row, Role::Function)).or_insert_with(is_change) {
                 written.insert(cell);
             }
         }

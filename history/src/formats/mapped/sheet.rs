@@ -6,6 +6,7 @@ use super::envelopes;
 use super::etcd::Etcd;
 use crate::formats::syntax::encoding::NOT_UTF8;
 use crate::formats::syntax::lexer::{Node, Syntax, Tape};
+use crate::formats::syntax::table::Rows;
 use rustc_hash::FxHashMap;
 use std::io;
 
@@ -22,6 +23,10 @@ pub(in super::super) struct Sheet {
     /// The path of each column, such as `Input.Key`.
     pub(super) columns: Vec<String>,
     numbers: FxHashMap<String, usize>,
+    /// The bytes that have occurred in each column. They spare most passes over the cells of most files.
+    alphabets: Vec<[bool; 256]>,
+    /// The number of the column at each position of a table, once it has one.
+    positions: Vec<Option<usize>>,
     pub(super) rows: Vec<Row>,
     /// The unit in nanoseconds of each column whose cells had units.
     pub(super) units: FxHashMap<usize, i128>,
@@ -45,11 +50,18 @@ pub(super) struct Row {
 
 impl Row {
     pub fn cell(&self, column: usize) -> Option<&str> {
-        self.cells.iter().find(|(other, _)| *other == column).map(|(_, cell)| &**cell)
+        let mut rest = self.cells.as_slice();
+        while let [(other, cell), after @ ..] = rest {
+            if *other == column {
+                return Some(cell);
+            }
+            rest = after;
+        }
+        None
     }
 
     /// Replaces the cell in a column; nil removes it.
-    pub fn set(&mut self, column: usize, cell: String) {
+    fn set(&mut self, column: usize, cell: String) {
         self.cells.retain(|(other, _)| *other != column);
         self.cells.extend((cell != "nil").then(|| (column, cell.into())));
     }
@@ -57,8 +69,63 @@ impl Row {
 
 /// Returns a cell without the quotes of a string or the colon of a keyword.
 pub(super) fn word(cell: &str) -> &str {
-    let text = cell.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(cell);
-    text.strip_prefix(':').unwrap_or(text)
+    match cell.as_bytes() {
+        [b'"', b':', .., b'"'] => &cell[2..cell.len() - 1],
+        [b'"', .., b'"'] => &cell[1..cell.len() - 1],
+        [b':', ..] => &cell[1..],
+        _ => cell,
+    }
+}
+
+fn add_letters(alphabet: &mut [bool; 256], cell: &str) {
+    let mut rest = cell.as_bytes();
+    while let [byte, after @ ..] = rest {
+        (alphabet[*byte as usize], rest) = (true, after);
+    }
+}
+
+impl Rows for Sheet {
+    /// Adds the record on a tape, or the records that it wraps.
+    fn add(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
+        for at in envelopes::records(tape) {
+            match self.etcd.operations(tape, at) {
+                None => self.add_row(line, tape, at)?,
+                Some(operations) => {
+                    let mut tape = Tape::default();
+                    for operation in operations {
+                        let parsed = tape.parse_form(&operation, self.syntax);
+                        parsed.map_err(|why| ReadError::Garbled { line, why })?;
+                        self.add_row(line, &tape, tape.root())?;
+                    }
+                }
+            }
+            self.records += 1;
+        }
+        Ok(())
+    }
+
+    fn add_atoms(
+        &mut self,
+        line: usize,
+        names: &[String],
+        mut cells: Vec<(usize, Box<str>)>,
+    ) -> Result<(), ReadError> {
+        self.positions.resize(names.len(), None);
+        for (at, _) in &mut cells {
+            *at = match self.positions[*at] {
+                Some(column) => column,
+                None => {
+                    self.admit(&names[*at], &names[*at]).map_err(|why| ReadError::Garbled { line, why })?;
+                    let column = self.add_column(names[*at].clone());
+                    *self.positions[*at].insert(column)
+                }
+            };
+        }
+
+        self.push(Row { line, number: self.records, cells })?;
+        self.records += 1;
+        Ok(())
+    }
 }
 
 impl Sheet {
@@ -67,6 +134,8 @@ impl Sheet {
             syntax: reader.syntax(),
             columns: Vec::new(),
             numbers: FxHashMap::default(),
+            alphabets: Vec::new(),
+            positions: Vec::new(),
             rows: Vec::new(),
             units: FxHashMap::default(),
             etcd: Etcd::default(),
@@ -85,29 +154,20 @@ impl Sheet {
         }
     }
 
-    /// Adds the record on a tape, or the records that it wraps.
-    pub fn add(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError> {
-        for at in envelopes::records(tape) {
-            match self.etcd.operations(tape, at) {
-                None => self.add_row(line, tape, at)?,
-                Some(operations) => {
-                    let mut tape = Tape::default();
-                    for operation in operations {
-                        let parsed = tape.parse_form(&operation, self.syntax);
-                        parsed.map_err(|why| ReadError::Garbled { line, why })?;
-                        self.add_row(line, &tape, tape.root())?;
-                    }
-                }
-            }
-            self.records += 1;
-        }
-        Ok(())
-    }
-
     fn add_row(&mut self, line: usize, tape: &Tape, at: usize) -> Result<(), ReadError> {
         let mut row = Row { line, number: self.records, cells: Vec::new() };
         self.add_fields(&mut row, tape, at, "", 1).map_err(|why| ReadError::Garbled { line, why })?;
-        let bytes = ROW_BYTES + row.cells.iter().map(|(_, cell)| 48 + cell.len()).sum::<usize>();
+        self.push(row)
+    }
+
+    fn push(&mut self, row: Row) -> Result<(), ReadError> {
+        let (line, mut bytes) = (row.line, ROW_BYTES);
+        let alphabets = self.alphabets.as_mut_slice();
+        for (column, cell) in &row.cells {
+            add_letters(&mut alphabets[*column], cell);
+            bytes += 48 + cell.len();
+        }
+
         self.bytes_left = self.bytes_left.checked_sub(bytes).ok_or_else(|| {
             let why = "its records need a mapping, and so must fit into memory: raise --memory-budget";
             ReadError::Io { line, source: io::Error::new(io::ErrorKind::OutOfMemory, why) }
@@ -120,8 +180,24 @@ impl Sheet {
     fn add_column(&mut self, path: String) -> usize {
         *self.numbers.entry(path).or_insert_with_key(|path| {
             self.columns.push(path.clone());
+            self.alphabets.push([false; 256]);
             self.columns.len() - 1
         })
+    }
+
+    fn has_room_for(&self, path: &str) -> bool {
+        self.columns.len() < MAX_COLUMNS || self.numbers.contains_key(path)
+    }
+
+    /// Checks that the field with this name and this path can have a column.
+    fn admit(&self, name: &str, path: &str) -> Result<(), String> {
+        if name.starts_with('\'') {
+            return Err("it is a dictionary of Python, not JSON: write it with json.dumps".to_owned());
+        }
+        if !self.has_room_for(path) {
+            return Err(format!("the records have more than {MAX_COLUMNS} different fields"));
+        }
+        Ok(())
     }
 
     fn add_fields(
@@ -134,16 +210,13 @@ impl Sheet {
     ) -> Result<(), String> {
         for (name, value) in envelopes::fields(tape, map) {
             let Some(name) = tape.word(name).filter(|_| tape.node(value) != Node::Nil) else { continue };
-            if name.starts_with(b"'") {
-                return Err("it is a dictionary of Python, not JSON: write it with json.dumps".to_owned());
+            let name = String::from_utf8_lossy(name);
+            let path = format!("{prefix}{name}");
+            if depth > 1 && !self.has_room_for(&path) {
+                continue;
             }
-            let path = format!("{prefix}{}", String::from_utf8_lossy(name));
-            if self.columns.len() >= MAX_COLUMNS && !self.numbers.contains_key(&path) {
-                if depth > 1 {
-                    continue;
-                }
-                return Err(format!("the records have more than {MAX_COLUMNS} different fields"));
-            }
+            self.admit(&name, &path)?;
+
             let mut text = Vec::new();
             let number = |text: &[u8], is_string: bool| {
                 let is_digits = || str::from_utf8(text).ok().and_then(forms::digits).is_some();
@@ -182,20 +255,35 @@ impl Sheet {
 
     /// Sets a cell of the row at `at`, unless that needs one column too many.
     pub(super) fn set(&mut self, at: usize, path: String, cell: String) {
-        if self.columns.len() < MAX_COLUMNS || self.numbers.contains_key(&path) {
+        if self.has_room_for(&path) {
             let column = self.add_column(path);
+            add_letters(&mut self.alphabets[column], &cell);
             self.rows[at].set(column, cell);
         }
     }
 
     /// Replaces the cells of these columns for which `new` returns a text.
     pub(super) fn rewrite(&mut self, columns: &[usize], new: impl Fn(&str) -> Option<String>) {
-        let cells = self.rows.iter_mut().flat_map(|row| &mut row.cells);
-        for (_, cell) in cells.filter(|(column, _)| columns.contains(column)) {
-            if let Some(text) = new(cell) {
-                *cell = text.into();
+        let is_chosen: Vec<bool> = (0..self.columns.len()).map(|column| columns.contains(&column)).collect();
+        let is_chosen = is_chosen.as_slice();
+        for row in self.rows.iter_mut().filter(|_| !columns.is_empty()) {
+            for (column, cell) in &mut row.cells {
+                if is_chosen[*column]
+                    && let Some(text) = new(cell)
+                {
+                    add_letters(&mut self.alphabets[*column], &text);
+                    *cell = text.into();
+                }
             }
         }
+    }
+
+    /// Returns those of these columns in which a cell may have a byte that passes a test.
+    pub(super) fn with_byte(&self, columns: &[usize], passes: impl Fn(u8) -> bool) -> Vec<usize> {
+        let has_one = |column: &usize| {
+            (0..=u8::MAX).any(|byte| self.alphabets[*column][usize::from(byte)] && passes(byte))
+        };
+        columns.iter().copied().filter(has_one).collect()
     }
 
     /// Returns the cells of a column, without nil.

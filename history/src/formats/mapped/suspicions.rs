@@ -65,7 +65,7 @@ pub(super) fn find<'f>(
 }
 
 fn is_count(function: &str) -> bool {
-    matches!(function, "inc" | "increment" | "dec" | "decrement")
+    matches!(function.as_bytes(), b"inc" | b"increment" | b"dec" | b"decrement")
 }
 
 struct File<'a, 'f> {
@@ -188,6 +188,10 @@ impl<'f> File<'_, 'f> {
 
     /// Suspects the numbers that changes return, if they look like codes or counts: they differ, and one is not positive.
     fn codes(&self) -> Vec<Hint<'f>> {
+        if !self.values.fields.has(Role::Result) {
+            return Vec::new();
+        }
+
         let mut codes: BTreeMap<&str, BTreeSet<(i64, &str)>> = BTreeMap::new();
         for operation in self.operations.iter().filter(|operation| self.values.kind(operation) == Kind::Ok) {
             let function = operation.first.function;
@@ -244,7 +248,9 @@ impl<'f> File<'_, 'f> {
     /// calls of their function lack.
     fn outcomes(&self) -> Vec<Hint<'f>> {
         let (values, fields) = (self.values, self.values.fields);
-        if self.is_jepsen {
+        let has_candidates =
+            fields.has(Role::Error) || fields.has(Role::Result) || fields.unused().next().is_some();
+        if self.is_jepsen || !has_candidates {
             return Vec::new();
         }
         let ok = self.operations.iter().filter(|operation| values.kind(operation) == Kind::Ok);

@@ -119,7 +119,9 @@ impl<'e> Timeline<'e> {
                 None => fields.missing(why, &roles),
             });
         };
-        timeline.steps.retain(|step| !timeline.operations[step.operation].first.function.is_empty());
+        if entries.iter().any(|entry| entry.function.is_empty()) {
+            timeline.steps.retain(|step| !timeline.operations[step.operation].first.function.is_empty());
+        }
         Ok(timeline)
     }
 
@@ -314,12 +316,15 @@ impl<'e> Timeline<'e> {
     /// A client has one lane for each of its calls that overlap, and each lane is a process. At any time only one lane may end a
     /// call and begin the next: with two, any order of the four steps would put a call of one before a call of the other.
     fn by_time(mut spans: Vec<(Operation<'e>, Moment, Option<Moment>)>) -> Result<Timeline<'e>, ReadError> {
-        spans.sort_by_key(|(_, start, end)| (*start, end.unwrap_or(Moment::MAX)));
+        spans.sort_by(|a, b| {
+            a.1.cmp(&b.1).then_with(|| a.2.unwrap_or(Moment::MAX).cmp(&b.2.unwrap_or(Moment::MAX)))
+        });
         let mut lanes: FxHashMap<&str, Vec<Moment>> = FxHashMap::default();
         let mut turns: FxHashMap<Moment, (&str, usize)> = FxHashMap::default();
-        let (mut operations, mut places) = (Vec::new(), Vec::new());
-        let has_locks =
-            spans.iter().any(|(operation, ..)| matches!(operation.first.function, "acquire" | "lock"));
+        let (mut operations, mut places) = (Vec::with_capacity(spans.len()), Vec::with_capacity(spans.len()));
+        let has_locks = spans
+            .iter()
+            .any(|(operation, ..)| matches!(operation.first.function.as_bytes(), b"acquire" | b"lock"));
         for (number, (mut operation, start, end)) in spans.into_iter().enumerate() {
             let lane = operation.first.client.map(|client| {
                 let ends = lanes.entry(client).or_default();
@@ -345,28 +350,46 @@ impl<'e> Timeline<'e> {
                 None => operation.process = Some(number.to_string().into()),
             }
             // A call that never returned gets a completion of unknown outcome, which frees its lane.
-            places.extend([(start, lane, number, true), (end.unwrap_or(start), lane, number, false)]);
+            places.push((start, end.unwrap_or(start), lane));
             operations.push(operation);
         }
-        places.sort_by_cached_key(|(time, lane, _, is_call)| {
-            let has_turn = lane.is_some() && turns.get(time) == lane.as_ref();
-            (
-                *time,
-                if has_turn {
-                    1
-                } else if *is_call {
-                    0
-                } else {
-                    2
-                },
-            )
-        });
-        let steps = places.into_iter().map(|(time, _, operation, is_call)| Step {
+
+        // At one time, calls come first, then the steps of the lane that has the turn, and then completions.
+        let mut steps = Vec::with_capacity(2 * places.len());
+        for (operation, (start, end, lane)) in places.into_iter().enumerate() {
+            let mut add = |time: Moment, is_call: bool| {
+                let has_turn = !turns.is_empty() && lane.is_some() && turns.get(&time) == lane.as_ref();
+                let rank = if has_turn { 1 } else { 2 * u8::from(!is_call) };
+                steps.push((time, rank, operation, is_call));
+            };
+            add(start, true);
+            add(end, false);
+        }
+        sort_nearly_sorted(&mut steps, |a, b| a.0 < b.0 || a.0 == b.0 && a.1 < b.1);
+
+        let steps = steps.into_iter().map(|(time, _, operation, is_call)| Step {
             operation,
             is_call,
             time: Some(time),
         });
         Ok(Timeline { operations, steps: steps.collect() })
+    }
+}
+
+/// Sorts stably. Few calls are open at a time, so most steps are only a few places away from theirs, which a merge sort cannot use.
+fn sort_nearly_sorted<T: Copy>(items: &mut [T], is_less: impl Fn(&T, &T) -> bool) {
+    let mut moves_left = 16 * items.len();
+    for next in 1..items.len() {
+        let (item, mut at) = (items[next], next);
+        while at > 0 && moves_left > 0 && is_less(&item, &items[at - 1]) {
+            items[at] = items[at - 1];
+            (at, moves_left) = (at - 1, moves_left - 1);
+        }
+        items[at] = item;
+    }
+
+    if moves_left == 0 {
+        items.sort_by(|a, b| is_less(b, a).cmp(&is_less(a, b)));
     }
 }
 
@@ -392,4 +415,22 @@ fn check_index(entries: &[Entry<'_>]) -> Result<Option<&'static str>, ReadError>
         checked.map_err(|why| ReadError::Garbled { line: entry.row.line, why })?;
     }
     Ok(order.is_per_process().then_some(IndexOrder::PER_PROCESS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Rng;
+
+    #[test]
+    fn steps_are_sorted_stably_however_far_they_are_from_their_places() {
+        let mut rng = Rng::new(1);
+        for spread in [1, 4, 40, 4_000] {
+            let mut items: Vec<(u64, u64)> = (0..500).map(|at| (at / 3 + rng.below(spread), at)).collect();
+            let mut expected = items.clone();
+            expected.sort_unstable();
+            sort_nearly_sorted(&mut items, |a, b| a.0 < b.0);
+            assert_eq!(items, expected, "{spread}");
+        }
+    }
 }

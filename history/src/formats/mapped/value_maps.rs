@@ -24,7 +24,7 @@ pub(super) fn open(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping) {
     let is_call = |row: &Row| {
         roles.cell(row, Role::Type).and_then(|kind| vocabulary::kind(word(kind))) == Some(Kind::Invoke)
     };
-    if !sheet.rows.iter().any(has_map) {
+    if sheet.with_byte(&[column], |byte| byte == b'}').is_empty() || !sheet.rows.iter().any(has_map) {
         return;
     }
     let has_calls = sheet.rows.iter().any(is_call);
@@ -56,9 +56,9 @@ pub(super) fn open(sheet: &mut Sheet, roles: &Columns, mapping: &Mapping) {
         let inner = tape.pairs(map).find(is_inner).filter(|_| is_register);
         match (inner, pair) {
             (Some((_, inner)), Some((key, _))) => {
-                sheet.rows[at].set(column, format!("[{} {}]", text(key), text(inner)))
+                sheet.set(at, "value".to_owned(), format!("[{} {}]", text(key), text(inner)))
             }
-            (Some((_, inner)), None) => sheet.rows[at].set(column, text(inner)),
+            (Some((_, inner)), None) => sheet.set(at, "value".to_owned(), text(inner)),
             (None, _) if vocabulary::is_of_lock(function) || function == "transfer" => {}
             (None, _) => continue,
         }

@@ -4,12 +4,14 @@ use super::super::mapping::{option, quoted};
 use super::super::vocabulary::{self, Kind, Role};
 use super::super::{Mapping, ReadError};
 use super::fields::Fields;
+use super::notation::Results;
 use super::sheet::word;
 use super::timeline::Operation;
 use super::{Notes, flags, unclear};
 use crate::formats::syntax::lexer::Tape;
 use rustc_hash::FxHashMap;
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the values of one file are written.
@@ -27,6 +29,10 @@ pub(super) struct Values<'f> {
     pub absent_errors: Vec<String>,
     /// The written value for each result that wraps one.
     pub unwrapped: FxHashMap<String, String>,
+    /// How the results of reads relate to the written values, once that was needed.
+    pub results: OnceCell<Results>,
+    /// Whether nothing but the type of a record can deny its success.
+    has_only_types: bool,
     /// What the user said about the results of changes.
     kinds: BTreeMap<String, Kind>,
     /// What the user said about the values of flags.
@@ -41,6 +47,11 @@ pub(super) fn is_error(cell: &str) -> bool {
     !is_success
         && !matches!(word(cell), "" | "0" | "false" | "no" | "{}" | "[]")
         && !vocabulary::means_null(word(cell))
+}
+
+/// Whether a cell is a list, a set or a map.
+pub(super) fn is_collection(cell: &str) -> bool {
+    matches!(cell.as_bytes(), [b'[' | b'{' | b'#', ..])
 }
 
 impl<'f> Values<'f> {
@@ -124,6 +135,11 @@ impl<'f> Values<'f> {
             error_texts: mapping.error_texts.clone().unwrap_or_default(),
             absent_errors: Vec::new(),
             unwrapped: FxHashMap::default(),
+            results: OnceCell::new(),
+            has_only_types: mapping.error_texts.is_none()
+                && ![Role::Error, Role::Result, Role::Found, Role::Applied]
+                    .iter()
+                    .any(|role| fields.has(*role)),
             kinds,
             applied: mapping.applied.clone(),
         }
@@ -145,6 +161,10 @@ impl<'f> Values<'f> {
     }
 
     fn note_results_of_changes(&self, operations: &[Operation<'_>], notes: &mut Notes) {
+        if !self.fields.has(Role::Result) {
+            return;
+        }
+
         let unclear = operations.iter().filter(|operation| self.has_unclear_result(operation)).count();
         if unclear > 0 {
             notes.warnings.push(format!("{unclear} changes have a result that does not say whether they succeeded, and count as unknown"));
@@ -165,8 +185,9 @@ impl<'f> Values<'f> {
 
     /// Returns the items of a cell, if it is a list.
     pub fn items(&self, cell: &str) -> Option<Vec<String>> {
+        let [b'[', ..] = cell.as_bytes() else { return None };
         let mut tape = Tape::default();
-        cell.starts_with('[').then(|| tape.parse_form(cell.as_bytes(), self.fields.sheet.syntax).ok())??;
+        tape.parse_form(cell.as_bytes(), self.fields.sheet.syntax).ok()?;
         let text = |at| {
             let mut text = Vec::new();
             tape.write(at, &mut text, &|_, _| None);
@@ -182,6 +203,9 @@ impl<'f> Values<'f> {
     /// Returns the object that the argument of a read names: `[key nil]`, or the key alone if writes have pairs.
     fn read_key(&self, operation: &Operation<'_>) -> Option<String> {
         let argument = self.fields.cell(operation.first.row, Role::Value)?;
+        if !self.is_keyed && !is_collection(argument) {
+            return None;
+        }
         match self.pair(argument) {
             Some([key, value]) => (value == "nil" || self.is_keyed && !operation.has_call()).then_some(key),
             None => self.is_keyed.then(|| argument.to_owned()),
@@ -192,7 +216,15 @@ impl<'f> Values<'f> {
     pub fn argument<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
         let cell = |role| self.fields.cell(operation.first.row, role);
         let (value, from, to) = (cell(Role::Value), cell(Role::From), cell(Role::To));
-        match (operation.first.function, from, to) {
+        let (function, is_atom) = (operation.first.function, !value.is_some_and(is_collection));
+        match function.as_bytes() {
+            // The most common cases of those below.
+            b"write" | b"put" if value.is_some() => return value.map(Cow::Borrowed),
+            b"read" | b"get" if is_atom && !self.is_keyed => return None,
+            _ => {}
+        }
+
+        match (function, from, to) {
             ("cas", from, to)
                 if from.is_some()
                     || to.is_some()
@@ -233,6 +265,9 @@ impl<'f> Values<'f> {
     /// Returns the result of an operation that has one.
     pub fn result<'c>(&self, operation: &Operation<'c>) -> Cell<'c> {
         let cell = |role| self.fields.cell(operation.done?.row, role);
+        if self.has_only_types {
+            return cell(Role::Value).map(Cow::Borrowed);
+        }
         let is_missing = cell(Role::Found).is_some_and(|found| matches!(word(found), "false" | "f" | "0"));
         // Where one record has both, its value is the argument.
         let is_argument =
@@ -303,6 +338,10 @@ impl<'f> Values<'f> {
     /// Returns how an operation ended: only what says "done" is ok, and only what says "certainly not done" a failure.
     pub fn kind(&self, operation: &Operation<'_>) -> Kind {
         let Some(done) = operation.done else { return Kind::Info };
+        if self.has_only_types && matches!(done.kind, Kind::Ok | Kind::Return) {
+            return Kind::Ok;
+        }
+
         let has_error = self.fields.cell(done.row, Role::Error).is_some_and(is_error);
         let said = self.verdict(operation).and_then(|result| self.said(result));
         let is_missing = self.fields.cell(done.row, Role::Found).is_some_and(|found| word(found) == "false");
@@ -327,23 +366,25 @@ impl<'f> Values<'f> {
     pub fn outcome<'c>(&self, operation: &Operation<'c>) -> (&'static str, Cell<'c>) {
         let function = operation.first.function;
         let cell = |role| self.fields.cell(operation.done?.row, role);
-        let is_composed =
-            self.argument(operation).as_deref() != self.fields.cell(operation.first.row, Role::Value);
-        let value = cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed);
+        let value = || {
+            let is_composed =
+                self.argument(operation).as_deref() != self.fields.cell(operation.first.row, Role::Value);
+            cell(Role::Value).filter(|_| !is_composed).map(Cow::Borrowed)
+        };
         match self.kind(operation) {
             Kind::Ok if vocabulary::has_result(function) => {
                 ("ok", self.result(operation).and_then(|result| self.as_written(result)))
             }
-            Kind::Ok if matches!(function, "acquire" | "lock") => {
+            Kind::Ok if matches!(function.as_bytes(), b"acquire" | b"lock") => {
                 let is_flag = |result: &str| {
                     self.kinds.contains_key(result) || !self.kinds.is_empty() && matches!(result, "0" | "1")
                 };
                 let token = cell(Role::Result).filter(|result| !is_flag(word(result)));
-                ("ok", token.map(Cow::Borrowed).or(value))
+                ("ok", token.map(Cow::Borrowed).or_else(value))
             }
-            Kind::Ok => ("ok", value),
-            Kind::Fail => ("fail", value),
-            _ => ("info", value),
+            Kind::Ok => ("ok", value()),
+            Kind::Fail => ("fail", value()),
+            _ => ("info", value()),
         }
     }
 }

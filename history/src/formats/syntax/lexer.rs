@@ -44,6 +44,16 @@ pub(crate) enum Node {
     },
 }
 
+/// The value of a field for [`Tape::add_field`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Field<'f> {
+    Integer(i64),
+    /// A string that needs no escapes, without its quotes.
+    Name(&'f str),
+    /// The text of any form.
+    Form(&'f str),
+}
+
 /// A text with the nodes of its records. All methods concern the selected record.
 #[derive(Debug, Default)]
 pub(crate) struct Tape {
@@ -205,13 +215,50 @@ impl Tape {
         parts.iter().for_each(|part| self.text.extend_from_slice(part));
         self.nodes.reserve(self.text.len() / 4);
         self.record = Place { start: 0, end: self.text.len(), root: 0 };
-        let mut lexer = Lexer::new(&self.text, syntax, true, &mut self.nodes);
-        match lexer.form(0) {
-            Ok(()) if lexer.blank().is_none() => Ok(()),
-            Ok(()) => Err("unexpected data after the value".to_owned()),
-            Err(LexError::Invalid(why)) => Err(why),
-            Err(LexError::Incomplete) => Err("the value is incomplete".to_owned()),
+        Lexer::new(&self.text, syntax, true, &mut self.nodes).only_form(0)
+    }
+
+    /// Replaces the content of the tape by a map without fields. Adding them is much quicker than writing and parsing a record.
+    /// The [`bytes`](Tape::bytes) of such a map are no form.
+    pub fn begin_map(&mut self) {
+        self.text.clear();
+        self.nodes.clear();
+        self.nodes.push(Node::Map { next: 1 });
+        self.record = Place::default();
+    }
+
+    /// Appends a string, which needs no escapes, to the text.
+    fn add_string(&mut self, text: &str) -> Node {
+        let start = self.text.len();
+        self.text.extend_from_slice(text.as_bytes());
+        Node::Text { start: start as u32, end: (start + text.len()) as u32, escaped: false }
+    }
+
+    /// Adds a field to the map of [`Tape::begin_map`].
+    ///
+    /// # Errors
+    /// If its value is not exactly one form.
+    pub fn add_field(&mut self, name: &str, value: Field<'_>, syntax: Syntax) -> Result<(), String> {
+        let name = self.add_string(name);
+        self.nodes.push(name);
+
+        match value {
+            Field::Integer(number) => self.nodes.push(Node::Int(number)),
+            Field::Name(name) => {
+                let name = self.add_string(name);
+                self.nodes.push(name);
+            }
+            Field::Form(text) => {
+                let start = self.text.len();
+                self.text.extend_from_slice(text.as_bytes());
+                // The lexer has a shortcut for integers that a delimiter follows.
+                self.text.push(b' ');
+                Lexer { at: start, ..Lexer::new(&self.text, syntax, true, &mut self.nodes) }.only_form(1)?;
+            }
         }
+
+        self.nodes[0] = Node::Map { next: self.nodes.len() as u32 };
+        Ok(())
     }
 
     /// Returns the positions of all forms, at every depth.
@@ -382,6 +429,16 @@ impl<'t, 'n> Lexer<'t, 'n> {
             }
         }
         None
+    }
+
+    /// Parses a form that must be all the rest of the text.
+    fn only_form(&mut self, depth: usize) -> Result<(), String> {
+        match self.form(depth) {
+            Ok(()) if self.blank().is_none() => Ok(()),
+            Ok(()) => Err("unexpected data after the value".to_owned()),
+            Err(LexError::Invalid(why)) => Err(why),
+            Err(LexError::Incomplete) => Err("the value is incomplete".to_owned()),
+        }
     }
 
     fn form(&mut self, depth: usize) -> Result<(), LexError> {

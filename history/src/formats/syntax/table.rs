@@ -4,13 +4,14 @@
 //! Quotes are those of RFC 4180. A cell is nil, a number, a truth value, a collection in JSON, EDN, Python or PostgreSQL
 //! notation, or else a string.
 
+mod cells;
 mod header;
 
 use super::encoding::NOT_UTF8;
 use super::lexer::{Syntax, Tape};
-use crate::formats::forms::digits;
 use crate::formats::{ReadError, vocabulary};
 use crate::jsonl::{MAX_LINE_BYTES, TOO_LONG, Torn, read_line};
+use cells::{Cell, Names, record};
 use header::{Header, SEARCHED_LINES};
 use std::io::{BufRead, Read};
 
@@ -25,6 +26,21 @@ pub(crate) struct Layout {
     pub open_column: Option<String>,
     /// The incomplete last row.
     pub torn: Option<Torn>,
+}
+
+/// Receives the rows of a table.
+pub(crate) trait Rows {
+    /// Receives the row on a line as a record.
+    fn add(&mut self, line: usize, tape: &Tape) -> Result<(), ReadError>;
+
+    /// Receives a row without collections, as most are, which saves writing and parsing its record. Each cell other than nil has
+    /// the position of its name in `names`, which are the same for all rows, and the text of its value.
+    fn add_atoms(
+        &mut self,
+        line: usize,
+        names: &[String],
+        atoms: Vec<(usize, Box<str>)>,
+    ) -> Result<(), ReadError>;
 }
 
 /// Whether a file with these first bytes is a table: one of its first rows names three or more columns, or it begins with as
@@ -83,12 +99,12 @@ fn pairs(line: &str) -> Option<(Vec<String>, Vec<String>)> {
     Some((names, values))
 }
 
-/// Passes each line of logfmt after the line `last` to `receive` as a record. `bytes` has the first of them.
+/// Passes each line of logfmt after the line `last` to `rows` as a record. `bytes` has the first of them.
 fn each_of_pairs(
     source: &mut impl BufRead,
     mut last: usize,
     mut bytes: Vec<u8>,
-    receive: &mut dyn FnMut(usize, &Tape) -> Result<(), ReadError>,
+    rows: &mut dyn Rows,
 ) -> Result<Option<Torn>, ReadError> {
     let mut tape = Tape::default();
     loop {
@@ -103,9 +119,10 @@ fn each_of_pairs(
             garbled("it does not consist of pairs name=value, as the first line does".to_owned())
         })?;
         if !names.is_empty() {
-            let record = record(&names, &values, &mut tape).map_err(garbled)?;
+            let values: Vec<Cell<'_>> = values.into_iter().map(Cell::Owned).collect();
+            let record = record(&Names::of(&names), &values, &mut tape).map_err(garbled)?;
             tape.parse_form(&record, Syntax::Json).map_err(garbled)?;
-            receive(last, &tape)?;
+            rows.add(last, &tape)?;
         }
         if read_line(source, last, &mut bytes)? == 0 {
             return Ok(None);
@@ -120,37 +137,11 @@ fn separator(header: &str) -> char {
     SEPARATORS.into_iter().max_by_key(|separator| header.matches(*separator).count()).unwrap_or(',')
 }
 
-/// Splits a row into its cells; `None` if it ends inside quotes.
-fn cells(row: &str, separator: char) -> Option<Vec<String>> {
-    let (mut cells, mut rest) = (Vec::new(), row.trim_end_matches(['\r', '\n']));
-    if matches!(separator, '|' | '│') {
-        let inside = rest.trim().strip_prefix(separator);
-        rest = inside.map_or(rest, |inside| inside.strip_suffix(separator).unwrap_or(inside));
-    }
-    loop {
-        let mut cell = String::new();
-        rest = rest.trim_start_matches(' ');
-        // `="007"` keeps a spreadsheet from taking a text for a number.
-        rest = rest.strip_prefix('=').filter(|text| text.starts_with('"')).unwrap_or(rest);
-        while let Some(inside) = rest.strip_prefix('"') {
-            let (text, after) = inside.split_once('"')?;
-            cell.push_str(text);
-            cell.extend(after.starts_with('"').then_some('"'));
-            rest = after;
-        }
-        let (text, after) =
-            rest.split_once(separator).map_or((rest, None), |(text, after)| (text, Some(after)));
-        cells.push(cell + text.trim_end());
-        let Some(after) = after else { return Some(cells) };
-        rest = after;
-    }
-}
-
-/// Passes each row to `receive` as a record, with its line. `named` are the fields and words that the user named.
+/// Passes each row to `rows`. `named` are the fields and words that the user named.
 pub(crate) fn each(
     source: &mut impl BufRead,
     named: &[String],
-    receive: &mut dyn FnMut(usize, &Tape) -> Result<(), ReadError>,
+    rows: &mut dyn Rows,
 ) -> Result<Layout, ReadError> {
     let (mut head, mut bytes) = (Vec::new(), Vec::new());
     while head.len() < SEARCHED_LINES && read_line(source, head.len(), &mut bytes)? > 0 {
@@ -161,7 +152,7 @@ pub(crate) fn each(
 
     if let Some((at, _)) = first_pairs(&lines) {
         let rest = head[at + 1..].concat();
-        let torn = each_of_pairs(&mut rest.as_slice().chain(source), at, head[at].clone(), receive)?;
+        let torn = each_of_pairs(&mut rest.as_slice().chain(source), at, head[at].clone(), rows)?;
         return Ok(Layout { torn, ..Layout::default() });
     }
     let header = header::find(&lines, named).ok_or_else(|| ReadError::Alien {
@@ -170,19 +161,20 @@ pub(crate) fn each(
     // Exports that were joined repeat their titles and headers.
     let titles: Vec<&str> = lines[..header.lines].iter().map(|line| line.trim()).collect();
     let rest = head[header.lines..].concat();
-    each_row(&mut rest.as_slice().chain(source), &header, &titles, named, receive)
+    each_row(&mut rest.as_slice().chain(source), &header, &titles, named, rows)
 }
 
-/// Passes each row below the header to `receive`, unless it is one of `titles`.
+/// Passes each row below the header to `rows`, unless it is one of `titles`.
 fn each_row(
     source: &mut impl BufRead,
     header: &Header,
     titles: &[&str],
     named: &[String],
-    receive: &mut dyn FnMut(usize, &Tape) -> Result<(), ReadError>,
+    rows: &mut dyn Rows,
 ) -> Result<Layout, ReadError> {
     let (mut last, mut bytes, mut tape) = (header.lines, Vec::new(), Tape::default());
     let mut layout = Layout { separator: Some(header.separator), ..Layout::default() };
+    let names = Names::of(&header.names);
     // The current row, and the line on which it begins.
     let (mut row, mut line) = (String::new(), 0);
     while read_line(source, last, &mut bytes)? > 0 {
@@ -198,9 +190,11 @@ fn each_row(
         }
         // Only an odd number of quotes can end a quoted cell.
         let is_open = continues && text.matches('"').count() % 2 == 0;
-        let Some(cells) = (!is_open).then(|| cells(&row, header.separator)).flatten() else { continue };
+        let Some(cells) = (!is_open).then(|| cells::split(&row, header.separator)).flatten() else {
+            continue;
+        };
 
-        let is_ended = row.ends_with(['\n', '\r']);
+        let is_ended = matches!(row.as_bytes(), [.., b'\n' | b'\r']);
         if is_decoration(&cells) || titles.contains(&row.trim().trim_start_matches('\u{feff}')) {
             // It says nothing about an operation.
         } else if cells.len() < header.names.len() && !is_ended {
@@ -208,9 +202,13 @@ fn each_row(
         } else if let Some(remark) = remark(&cells, header.names.len(), named) {
             layout.remarks.push((line, remark.chars().take(30).collect()));
         } else {
-            let record = record(&header.names, &cells, &mut tape).map_err(garbled)?;
-            tape.parse_form(&record, Syntax::Json).map_err(garbled)?;
-            receive(line, &tape)?;
+            if let Some(atoms) = cells::atoms(&names, &cells) {
+                rows.add_atoms(line, &names.fields, atoms)?;
+            } else {
+                let record = record(&names, &cells, &mut tape).map_err(garbled)?;
+                tape.parse_form(&record, Syntax::Json).map_err(garbled)?;
+                rows.add(line, &tape)?;
+            }
             let is_closed = is_ended || row.trim_end().ends_with(['"', '|', '│']);
             layout.open_column = header.names.get(cells.len() - 1).filter(|_| !is_closed).cloned();
         }
@@ -225,92 +223,35 @@ fn each_row(
 }
 
 /// Whether a row is empty, a rule, a fence of Markdown, or the count of rows that `psql` prints.
-fn is_decoration(cells: &[String]) -> bool {
+fn is_decoration(cells: &[impl AsRef<str>]) -> bool {
+    if let [first, ..] = cells
+        && let [b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z', ..] = first.as_ref().as_bytes()
+    {
+        return false;
+    }
+
     let is_count = |only: &str| only.starts_with('(') && (only.ends_with(" rows)") || only == "(1 row)");
-    let is_rule = |cell: &String| cell.chars().all(|c| "-+:=".contains(c) || ('─'..='╿').contains(&c));
-    matches!(cells, [only] if is_count(only) || only.starts_with("```")) || cells.iter().all(is_rule)
+    let is_rule = |cell: &str| cell.chars().all(|c| "-+:=".contains(c) || ('─'..='╿').contains(&c));
+    matches!(cells, [only] if is_count(only.as_ref()) || only.as_ref().starts_with("```"))
+        || cells.iter().all(|cell| is_rule(cell.as_ref()))
 }
 
 /// Returns the first text of a row that cannot be an operation: a note, a comment or a total.
-fn remark<'c>(cells: &'c [String], columns: usize, named: &[String]) -> Option<&'c str> {
-    let mut filled = cells.iter().filter(|cell| !cell.is_empty());
+fn remark<'c>(cells: &'c [Cell<'_>], columns: usize, named: &[String]) -> Option<&'c str> {
+    let mut filled = cells.iter().map(|cell| &**cell).filter(|cell| !cell.is_empty());
     let (first, count) = (filled.next()?, 1 + filled.clone().count());
-    let is_number = |cell: &String| cell.starts_with(|first: char| first.is_ascii_digit() || first == '-');
+    let is_number = |cell: &str| matches!(cell.as_bytes(), [b'0'..=b'9' | b'-', ..]);
     let is_total = count < columns && filled.all(is_number) && vocabulary::is_total(first);
     if first.starts_with("# ") || first == "#" && count == 1 {
         return Some(first);
     }
 
-    let has_meaning = |cell: &String| {
+    let has_meaning = |cell: &Cell<'_>| {
         let is_row = SEPARATORS.iter().any(|other| cell.matches(*other).count() + 1 >= columns);
         is_row
-            || named.contains(cell)
+            || named.iter().any(|name| name == cell)
             || vocabulary::function(cell).is_some()
             || vocabulary::kind(cell).is_some()
     };
     ((count <= 2 || is_total) && !cells.iter().any(has_meaning)).then_some(first)
-}
-
-/// Returns the text of the record for a row.
-fn record(header: &[String], cells: &[String], tape: &mut Tape) -> Result<Vec<u8>, String> {
-    if cells.iter().skip(header.len()).any(|cell| !cell.is_empty()) {
-        let (cells, columns) = (cells.len(), header.len());
-        return Err(format!(
-            "the row has {cells} cells, but the header {columns}: quote cells that contain the separator"
-        ));
-    }
-    let mut record = vec![b'{'];
-    for (at, (name, cell)) in header.iter().zip(cells).enumerate() {
-        let is_unnamed = name.is_empty() || name == "#" || name.starts_with("Unnamed: ");
-        // Data frames number their rows in the first column.
-        if is_unnamed && (cell.is_empty() || at == 0 && digits(cell).is_some()) {
-            continue;
-        }
-        record.extend(if is_unnamed {
-            string(&format!("column_{}", at + 1))
-        } else {
-            string(name.trim_start_matches(':'))
-        });
-        record.push(b' ');
-        record.extend(collection(cell, tape).unwrap_or_else(|| atom(cell)));
-        record.push(b' ');
-    }
-    record.push(b'}');
-    Ok(record)
-}
-
-fn collection(cell: &str, tape: &mut Tape) -> Option<Vec<u8>> {
-    let array =
-        cell.strip_prefix('#').unwrap_or(cell).strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
-    match array.filter(|items| !items.contains(':')) {
-        Some(items) => tape.parse_form_of(&[b"[", items.as_bytes(), b"]"], Syntax::Json).ok()?,
-        None if cell == "(nil)" => return None,
-        None if cell.starts_with(['[', '(', '{']) => tape.parse_form(cell.as_bytes(), Syntax::Json).ok()?,
-        None => return None,
-    }
-    let mut text = Vec::new();
-    let word = |word: &[u8], is_string: bool| {
-        (!is_string).then(|| atom(String::from_utf8_lossy(word).trim_matches('\'')))
-    };
-    tape.write(tape.root(), &mut text, &word);
-    Some(text)
-}
-
-fn atom(cell: &str) -> Vec<u8> {
-    let is_fraction = cell.split_once('.').is_some_and(|(whole, fraction)| {
-        digits(whole).is_some() && !fraction.is_empty() && fraction.bytes().all(|byte| byte.is_ascii_digit())
-    });
-    match cell {
-        "" | "nil" | "null" | "NULL" | "None" | "NaN" | "\\N" | "<nil>" | "(nil)" | "<NA>" | "NaT" => {
-            b"nil".to_vec()
-        }
-        "true" | "True" | "TRUE" => b"true".to_vec(),
-        "false" | "False" | "FALSE" => b"false".to_vec(),
-        _ if digits(cell).is_some() || is_fraction => cell.as_bytes().to_vec(),
-        _ => string(cell.strip_prefix(':').unwrap_or(cell)),
-    }
-}
-
-fn string(text: &str) -> Vec<u8> {
-    serde_json::Value::from(text).to_string().into_bytes()
 }

@@ -1,7 +1,7 @@
 //! Parses the times of records, and compares them with the order of their file.
 
 use jiff::Timestamp;
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
 
 /// A time in billionths of the unit of its file, so that fractions are exact. The unit of a date is the second.
@@ -26,6 +26,92 @@ pub(crate) fn unit_since_1970(times: impl Iterator<Item = Moment> + Clone) -> Op
 
 /// Parses a number, or a date with a time of day. A date without an offset counts as UTC.
 pub(crate) fn parse(text: &str) -> Option<Moment> {
+    if let Some(moment) = usual_number(text.as_bytes()).or_else(|| usual_date(text.as_bytes())) {
+        return Some(moment);
+    }
+    parse_any(text)
+}
+
+/// Returns the value of 1 to 19 digits.
+fn natural(mut digits: &[u8]) -> Option<u64> {
+    let mut number = 0;
+    if !matches!(digits.len(), 1..=19) {
+        return None;
+    }
+    while let [digit @ b'0'..=b'9', rest @ ..] = digits {
+        (number, digits) = (number * 10 + (*digit - b'0') as u64, rest);
+    }
+    if digits.is_empty() { Some(number) } else { None }
+}
+
+/// Returns the billionths in 1 to 9 digits after a decimal mark.
+fn billionths(digits: &[u8]) -> Option<u64> {
+    const SCALES: [u64; 10] = [0, 100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1_000, 100, 10, 1];
+    Some(SCALES.get(digits.len())? * natural(digits)?)
+}
+
+/// Parses a number such as `12` or `12.5`. Large files have little else, and this is several times as fast as [`parse_any`].
+fn usual_number(text: &[u8]) -> Option<Moment> {
+    let mut rest = text;
+    while let [b'0'..=b'9', after @ ..] = rest {
+        rest = after;
+    }
+    match rest {
+        [] => Some(natural(text)? as Moment * ONE),
+        [b'.', fraction @ ..] => {
+            Some(natural(&text[..text.len() - rest.len()])? as Moment * ONE + billionths(fraction)? as Moment)
+        }
+        _ => None,
+    }
+}
+
+/// Parses a date such as `2031-04-05T08:15:10.25Z`, for the same reason.
+fn usual_date(text: &[u8]) -> Option<Moment> {
+    let [
+        y1,
+        y2,
+        y3,
+        y4,
+        b'-',
+        m1,
+        m2,
+        b'-',
+        d1,
+        d2,
+        b'T' | b' ',
+        h1,
+        h2,
+        b':',
+        n1,
+        n2,
+        b':',
+        s1,
+        s2,
+        ref rest @ ..,
+    ] = *text
+    else {
+        return None;
+    };
+    let fraction = match rest {
+        [] | [b'Z'] => 0,
+        [b'.', digits @ .., b'Z'] | [b'.', digits @ ..] => billionths(digits)?,
+        _ => return None,
+    };
+
+    let date =
+        Date::new(natural(&[y1, y2, y3, y4])? as i16, natural(&[m1, m2])? as i8, natural(&[d1, d2])? as i8)
+            .ok()?;
+    let (hour @ 0..24, minute @ 0..60, second @ 0..60) =
+        (natural(&[h1, h2])?, natural(&[n1, n2])?, natural(&[s1, s2])?)
+    else {
+        return None;
+    };
+
+    let midnight = date.duration_since(const { Date::constant(1970, 1, 1) }).as_secs();
+    Some((midnight + (hour * 3_600 + minute * 60 + second) as i64) as Moment * ONE + fraction as Moment)
+}
+
+fn parse_any(text: &str) -> Option<Moment> {
     if is_date(text) {
         let text = text.trim_end_matches(" UTC");
         let civil = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
@@ -40,14 +126,12 @@ pub(crate) fn parse(text: &str) -> Option<Moment> {
     if is_plain { exact().or_else(rounded) } else { rounded() }
 }
 
-/// Returns a time in nanoseconds, given the first and the last time of its file. The size of a time since 1970 shows its unit,
-/// and it counts from the first. Other times have `unit`, in nanoseconds.
-pub(crate) fn nanoseconds(time: Moment, [first, last]: [Moment; 2], unit: i128) -> i64 {
-    let nanoseconds = match unit_since_1970([first, last].into_iter()) {
-        Some(unit) => (time - first) / (ONE / unit),
-        None => time / (ONE / unit),
-    };
-    i64::try_from(nanoseconds).unwrap_or(i64::MAX)
+/// Returns what converts the times of a file to nanoseconds, given its first and its last time. The size of a time since 1970 shows
+/// its unit, and it counts from the first. Other times have `unit`, in nanoseconds.
+pub(crate) fn to_nanoseconds([first, last]: [Moment; 2], unit: i128) -> impl Fn(Moment) -> i64 {
+    let (zero, unit) = unit_since_1970([first, last].into_iter()).map_or((0, unit), |unit| (first, unit));
+    let divisor = ONE / unit;
+    move |time| i64::try_from((time - zero) / divisor).unwrap_or(i64::MAX)
 }
 
 /// Returns the date and time near the beginning of a line of a log, in nanoseconds since 1970.
@@ -105,6 +189,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_shortcuts_agree_with_the_general_parser_on_damaged_times() {
+        let mut rng = crate::Rng::new(1);
+        for sample in
+            ["2032-02-29T23:59:59.125Z", "1969-12-31 10:00:00", "1700000000.250", "9999999999999999999"]
+        {
+            for _ in 0..2_000 {
+                let mut text = sample.as_bytes().to_vec();
+                text[rng.below(sample.len() as u64) as usize] = b"0123456789.:-TZ "[rng.below(16) as usize];
+                text.truncate(sample.len() - rng.below(3) as usize);
+                let text = str::from_utf8(&text).unwrap();
+                assert_eq!(parse(text), parse_any(text), "{text}");
+            }
+        }
+    }
+
+    #[test]
     fn times_are_exact_in_every_notation() {
         for text in [
             "1700000000.25",
@@ -119,8 +219,8 @@ mod tests {
         assert_eq!(parse("1700000000000000001"), Some(1_700_000_000_000_000_001 * ONE));
         assert_eq!((parse("1.5e3"), parse("soon"), parse("")), (Some(1_500 * ONE), None, None));
         let millis = 1_700_000_000_000 * ONE;
-        assert_eq!(nanoseconds(millis + 3 * ONE, [millis; 2], 1), 3_000_000);
-        assert_eq!(nanoseconds(ONE * ONE, [ONE * ONE, 2 * ONE * ONE], 1), 1_000_000_000);
+        assert_eq!(to_nanoseconds([millis; 2], 1)(millis + 3 * ONE), 3_000_000);
+        assert_eq!(to_nanoseconds([ONE * ONE, 2 * ONE * ONE], 1)(ONE * ONE), 1_000_000_000);
         let logged = in_log_prefix(b"INFO [2023-11-14 22:13:20,250] jepsen worker 0");
         assert_eq!(logged, Some(1_700_000_000_250_000_000));
     }

@@ -1,6 +1,7 @@
 //! Finds the header among the first rows of a table: below titles, and perhaps spread over two rows with merged cells.
 
-use super::{cells, is_decoration, separator};
+use super::cells::{self, Cell};
+use super::{is_decoration, separator};
 use crate::formats::vocabulary::{self, Role};
 use std::collections::BTreeSet;
 
@@ -70,7 +71,8 @@ fn rows(lines: &[&str]) -> Vec<Row> {
             let text = lines.get(at..at + count)?.iter().map(|line| line.trim_end()).collect::<Vec<_>>();
             let text = if count == 1 { lines[at].to_owned() } else { text.join(" ") };
             let separator = separator(&text);
-            Some(Row { cells: cells(&text, separator)?, separator, lines: at + count })
+            let cells = cells::split(&text, separator)?.into_iter().map(Cell::into_owned).collect();
+            Some(Row { cells, separator, lines: at + count })
         };
         let row = (1..=8).find_map(joined);
         at = row.as_ref().map_or(at + 1, |row| row.lines);

@@ -1,0 +1,92 @@
+//! Passes over the events of a history file, which checking needs several of.
+//!
+//! Most files are streamed anew for each pass. One that needs a mapping is held in memory before its first event is known. Its
+//! events are smaller than that, so they are kept, and it is read only once.
+
+use crate::check::read_ahead;
+use crate::check::read_history::{Cores, Timed, Unread, open, scan_until};
+use crate::store::history_file::HistoryFile;
+use history::TimedEvent;
+use history::formats::{Format, Interpreted, Reader};
+use history::jsonl::{self, ReadError};
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+/// The events of a file, as one reader sees them.
+pub struct Events<'e> {
+    file: &'e HistoryFile,
+    pub reader: &'e Reader,
+    /// All events with their lines, unless the file is streamed.
+    pub kept: Option<Vec<(usize, TimedEvent)>>,
+    /// What the file has besides the kept events, until a pass returns it.
+    rest: Option<Interpreted>,
+}
+
+impl<'e> Events<'e> {
+    /// Prepares the passes. A file that needs a mapping is read now, in at most this time.
+    pub fn of(file: &'e HistoryFile, reader: &'e Reader, time: Duration) -> Result<Events<'e>, Unread> {
+        let mut events = Events { file, reader, kept: None, rest: None };
+        if reader.mapping.is_some() {
+            let (mut kept, content) = (Vec::new(), Timed::new(open(file, Some(reader.format))?.source, time));
+            let rest = reader.scan_parallel(content, |line, entry| {
+                kept.push((line, entry));
+                Ok(())
+            })?;
+            (events.kept, events.rest) = (Some(kept), Some(rest));
+        }
+        Ok(events)
+    }
+
+    /// Returns about how many events there are.
+    pub fn estimated_count(&self) -> Result<usize, String> {
+        match &self.kept {
+            Some(kept) => Ok(kept.len()),
+            None => Ok(open(self.file, Some(self.reader.format))?.lines),
+        }
+    }
+
+    /// Calls `visit` with each event and its line, within this time. Returns what the file has besides events.
+    pub fn scan(
+        &mut self,
+        time: Duration,
+        mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
+    ) -> Result<Interpreted, Unread> {
+        if let Some((kept, rest)) = self.kept.as_ref().zip(self.rest.take()) {
+            kept.iter().try_for_each(|(line, entry)| visit(*line, entry.clone()))?;
+            return Ok(rest);
+        }
+
+        let content = Timed::new(open(self.file, Some(self.reader.format))?.source, time);
+        Ok(read_ahead::scan(self.reader, content, visit)?)
+    }
+
+    /// Calls `visit` with each event that has one of these indexes.
+    pub fn pick(
+        &self,
+        indexes: &BTreeSet<usize>,
+        mut visit: impl FnMut(usize, &TimedEvent),
+    ) -> Result<(), String> {
+        let Some(last) = indexes.last() else { return Ok(()) };
+        if let Some(kept) = &self.kept {
+            indexes.range(..kept.len()).for_each(|index| visit(*index, &kept[*index].1));
+            return Ok(());
+        }
+
+        let source = open(self.file, Some(self.reader.format))?.source;
+        if self.reader.format == Format::Jsonl {
+            let picked = jsonl::pick(source, indexes, |index, entry| visit(index, &entry));
+            return picked.map_err(|error| error.to_string());
+        }
+
+        let mut index = 0;
+        let scanned = scan_until(self.reader, source, Cores::All, |_, entry| {
+            if indexes.contains(&index) {
+                visit(index, &entry);
+            }
+            index += 1;
+            Ok(if index <= *last { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        });
+        scanned.map(|_| ()).map_err(|error| error.to_string())
+    }
+}
