@@ -89,8 +89,8 @@ pub fn check(
     insist: bool,
     progress: &mut dyn FnMut(usize),
 ) -> Result<Attempt, Unread> {
-    // The checkers must exist before the first event is read, but the model is known only from the operations.
-    // Therefore the beginning is read twice.
+    // The checkers must exist before the first event is passed on, but the model is known only from the operations.
+    // Therefore the beginning of a stream is read twice.
     let mut events = Events::of(source, reader, request.time)?;
     let mut guess = match (&request.model, &events.kept) {
         (Some(_), _) => Guess::default(),

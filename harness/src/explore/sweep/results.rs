@@ -421,7 +421,7 @@ mod tests {
         fs::remove_file(&path).unwrap();
         fs::create_dir(&path).unwrap();
         let error = read(sweep.path()).unwrap_err().to_string();
-        assert!(error.contains("results.jsonl: Is a directory"), "{error}");
+        assert!(error.contains("results.jsonl is no regular file"), "{error}");
     }
 
     #[test]
