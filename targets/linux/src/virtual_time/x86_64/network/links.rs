@@ -24,6 +24,15 @@ pub struct Links<P> {
     rng: Rng,
 }
 
+/// What a change of its faults does to the packets on a link.
+#[derive(Debug)]
+pub struct Change<P> {
+    /// The packets that would arrive later than this arrive then, or never if the link is cut.
+    pub deadline: Option<u64>,
+    /// The packets that were held, each with its arrival.
+    pub released: Vec<(u64, P)>,
+}
+
 #[derive(Debug)]
 struct Link<P> {
     is_cut: bool,
@@ -63,13 +72,23 @@ impl<P: Clone> Links<P> {
         self.link(ends).counts
     }
 
-    /// Replaces the faults of a link. Returns the packets that it has held, each with its arrival.
-    pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults, now: u64) -> Vec<(u64, P)> {
+    /// Replaces the faults of a link. As on a real one, a cut loses the packets that faults delay or hold, and a repair lets them
+    /// arrive at once. Under other faults they keep their times.
+    pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults, now: u64) -> Change<P> {
         let link = self.link(ends);
+        let was_impaired = link.impairment != Impairment::default();
         (link.is_cut, link.impairment) = (faults.is_cut, faults.impairment);
 
-        let held = if link.impairment.hold { Vec::new() } else { std::mem::take(&mut link.held) };
-        held.into_iter().flat_map(|(packet, size)| link.carry(packet, size, now)).collect()
+        let is_emptied = was_impaired && (link.is_cut || link.impairment == Impairment::default());
+        let deadline = is_emptied.then_some((now + LONGEST_LATENCY).next_multiple_of(RESOLUTION));
+        if let Some(deadline) = deadline {
+            (link.last_arrival, link.busy_until) = (link.last_arrival.min(deadline), now);
+        }
+
+        let held =
+            if link.impairment.hold && !link.is_cut { Vec::new() } else { std::mem::take(&mut link.held) };
+        let released = held.into_iter().flat_map(|(packet, size)| link.carry(packet, size, now)).collect();
+        Change { deadline, released }
     }
 
     /// Sends a packet with this many bytes of data. Returns the copies that arrive, each with its time.
@@ -134,5 +153,69 @@ impl<P: Clone> Link<P> {
         let departure = self.busy_until + self.rng.span(delay, delay + jitter).as_nanos() as u64;
         self.counts.delayed += u64::from(departure > now);
         Some(departure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Body, Event, Network};
+    use super::*;
+    use std::time::Duration;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn impairments() -> [Impairment; 4] {
+        let (none, minute) = (Impairment::default(), Duration::from_secs(60));
+        [
+            Impairment { bytes_per_second: 1_000, ..none },
+            Impairment { delay: minute, ..none },
+            Impairment { delay: minute, jitter: minute, ..none },
+            Impairment { hold: true, ..none },
+        ]
+    }
+
+    /// Sends two datagrams under an impairment, makes these changes a second later, and sends a third. Returns the numbers of those
+    /// that arrive within a millisecond, and how many arrive later.
+    fn after(impairment: Impairment, changes: &[(bool, Impairment)]) -> (Vec<u8>, usize) {
+        let mut network = Network::new(1, Rng::new(1)).unwrap();
+        let send = |network: &mut Network, number| {
+            let (address, body) = ("10.0.0.1:80".parse().unwrap(), Body::Datagram(vec![number; 4_000]));
+            network.carry(super::super::Packet { hosts: (1, 2), from: address, to: address, body });
+        };
+        network.set_faults((1, 2), LinkFaults { is_cut: false, impairment });
+        (1..=2).for_each(|number| send(&mut network, number));
+
+        network.now = SECOND;
+        for (is_cut, impairment) in changes.iter().copied() {
+            network.set_faults((1, 2), LinkFaults { is_cut, impairment });
+        }
+        send(&mut network, 3);
+
+        let late = network.events.split_off(&(SECOND + 1_000_000, 0));
+        let number = |event| match event {
+            Event::Arrival(super::super::Packet { body: Body::Datagram(bytes), .. }) => bytes[0],
+            other => panic!("{other:?}"),
+        };
+        (network.events.into_values().map(number).collect(), late.len())
+    }
+
+    #[test]
+    fn a_repair_delivers_the_packets_on_a_link_at_once_and_in_order() {
+        for impairment in impairments() {
+            assert_eq!(
+                after(impairment, &[(false, Impairment::default())]),
+                (vec![1, 2, 3], 0),
+                "{impairment:?}"
+            );
+            assert!(after(impairment, &[(false, impairment)]).0.is_empty(), "{impairment:?}");
+        }
+    }
+
+    #[test]
+    fn a_cut_loses_the_packets_that_a_fault_delays_or_holds() {
+        for impairment in impairments() {
+            let changes = [(true, impairment), (false, impairment), (false, Impairment::default())];
+            assert_eq!(after(impairment, &changes), (vec![3], 0), "{impairment:?}");
+        }
     }
 }

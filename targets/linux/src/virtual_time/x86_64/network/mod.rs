@@ -21,7 +21,7 @@ use crate::net::requests::Tamperer;
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use history::Rng;
 use history::internal::ServiceTraffic;
-use links::Links;
+use links::{Change, Links};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::SocketAddr;
@@ -139,8 +139,27 @@ impl Network {
     }
 
     pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults) {
-        for (time, packet) in self.links.set_faults(ends, faults, self.now) {
+        let Change { deadline, released } = self.links.set_faults(ends, faults, self.now);
+        if let Some(deadline) = deadline {
+            self.hurry(ends, deadline, faults.is_cut);
+        }
+        for (time, packet) in released {
             self.plan(time, Event::Arrival(packet));
+        }
+    }
+
+    /// Lets the packets on a link arrive by the deadline, in their order, or loses those that are later.
+    fn hurry(&mut self, ends: (Host, Host), deadline: u64, loses: bool) {
+        let is_on_link = |event: &Event| matches!(event, Event::Arrival(packet) if packet.hosts == ends);
+        let late = self.events.range((deadline + 1, 0)..).filter(|(_, event)| is_on_link(event));
+        for key in Vec::from_iter(late.map(|(key, _)| *key)) {
+            if let Some(event) = self.events.remove(&key).filter(|_| !loses) {
+                self.plan(deadline, event);
+            }
+        }
+
+        for packet in self.traced.iter_mut().filter(|it| it.hosts == ends && it.arrives > Some(deadline)) {
+            packet.arrives = (!loses).then_some(deadline);
         }
     }
 
