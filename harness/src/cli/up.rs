@@ -4,6 +4,7 @@ use super::args::{FaultArgs, TestArgs};
 use super::exit::Exit;
 use super::terminal::{self, signals};
 use super::test;
+use crate::report::count::counted;
 use crate::report::text;
 use crate::run::by_hand::{Connection, Response, Session};
 use crate::run::{PreparedTest, Reporter, Test};
@@ -18,7 +19,7 @@ use systems::NodeVariables;
 use systems::internal::SystemSpec;
 
 /// Runs a cluster until Ctrl-C, or until the command after `--` has ended. Returns the exit code of the verdict, or `Exit::Invalid` if the command
-/// has failed, and never `Exit::Valid` if it was cut off.
+/// has failed, and never `Exit::Valid` if it was cut off, or if a fault was without effect and no caller has received that result.
 pub fn up(mut args: TestArgs) -> Exit {
     terminal::start_logging();
 
@@ -36,9 +37,26 @@ pub fn up(mut args: TestArgs) -> Exit {
     };
     test.session = Some(session.clone());
     match test.run(&mut Announcer { has_command: !session.command.is_empty() }, &session.stop) {
-        Ok(run) => test::publish(run, false).combine(exit_of_command(&session)),
+        Ok(run) => {
+            let without_effect =
+                run.analysis.faults.iter().filter(|attempt| attempt.result != "installed").count();
+            let exit = test::publish(run, false).combine(exit_of_command(&session));
+            exit.combine(exit_of_faults(&session, without_effect))
+        }
         Err(error) => terminal::fail(&error, signals::exit_after_error()),
     }
+}
+
+/// Returns the exit code for so many faults that were skipped or doubtful. Results that a caller has received are left to it.
+fn exit_of_faults(session: &Session, without_effect: usize) -> Exit {
+    let unreported = without_effect.saturating_sub(session.reported_without_effect.load(Ordering::Relaxed));
+    if unreported == 0 {
+        return Exit::Valid;
+    }
+    let why = format!("{} skipped or doubtful at the end", counted(unreported, "fault was", "faults were"));
+    let advice =
+        "verdict.json has the reasons. Send the traffic that a fault applies to while it is in force.";
+    terminal::fail(&HarnessError::new("confirm the effect of each fault", why).advise(advice), Exit::Unknown)
 }
 
 /// Returns the exit code for the end of the user's command, and prints why it is not 0.

@@ -23,7 +23,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant};
 use systems::Variables;
@@ -52,6 +52,8 @@ pub struct Session {
     pub stop: Arc<AtomicBool>,
     /// Becomes true if the main phase has ended for another reason than the end of the command. Its status proves nothing then.
     pub is_cut_off: Arc<AtomicBool>,
+    /// How many faults were reported to a caller as skipped or doubtful.
+    pub reported_without_effect: Arc<AtomicUsize>,
 }
 
 impl Session {
@@ -181,8 +183,11 @@ pub struct ByHand {
     rng: Rng,
     session: Session,
     caller: Option<Caller>,
-    /// The earlier callers whose faults last until they close their connections, or have no result yet.
+    /// The earlier callers whose faults last until they close their connections.
     earlier: Vec<Caller>,
+    /// The faults whose callers have left without a result, and the results since then that show no effect. `heal` gets both.
+    waiting: Vec<Fault>,
+    unreported: Vec<Response>,
     /// Keeps the address in [`SOCKET_VARIABLE`] valid.
     _directory: File,
     /// Keeps the thread alive whose network namespace was announced.
@@ -196,6 +201,8 @@ struct Caller {
     open: Vec<Fault>,
     /// The kinds to repair when it closes its connection; `None` if its faults stay.
     scope: Option<BTreeSet<Kind>>,
+    /// Whether it has requested a repair, which gives each fault a result.
+    is_repairing: bool,
 }
 
 impl Caller {
@@ -206,7 +213,8 @@ impl Caller {
             !fault.is_repair()
                 && matches!(describe(&fault.kind()).effect, Effect::Partition | Effect::Network)
         };
-        self.open.is_empty() || self.open.iter().all(needs_traffic) && self.since.elapsed() > EVIDENCE_TIME
+        let has_waited = !self.is_repairing && self.since.elapsed() > EVIDENCE_TIME;
+        self.open.is_empty() || self.open.iter().all(needs_traffic) && has_waited
     }
 
     /// Returns whether its faults are to be repaired. Whatever else it sends is skipped.
@@ -273,6 +281,8 @@ impl ByHand {
             session,
             caller: None,
             earlier: Vec::new(),
+            waiting: Vec::new(),
+            unreported: Vec::new(),
             _directory: directory,
             _beside_clients: alive,
         })
@@ -291,9 +301,11 @@ impl ByHand {
                 caller.send(&Response::Waiting { fault: self.named(&fault) });
             }
             caller.send(&Response::Done);
-            self.earlier.push(caller);
+            match caller.scope {
+                Some(_) => self.earlier.push(caller),
+                None => self.waiting.extend(caller.open),
+            }
         }
-        self.earlier.retain(|caller| caller.scope.is_some() || !caller.open.is_empty());
         if self.caller.is_some() {
             return Plan::default();
         }
@@ -302,7 +314,7 @@ impl ByHand {
             let mut caller = self.earlier.remove(place);
             let repairs =
                 caller.scope.take().into_iter().flatten().map(|kind| Step::repair(at, &kind)).collect();
-            self.caller = Some(Caller { since: Instant::now(), ..caller });
+            self.caller = Some(Caller { is_repairing: true, ..caller });
             return Plan(repairs);
         }
         self.listener.accept().map(|(stream, _)| self.begin_request(stream, at, injected)).unwrap_or_default()
@@ -323,12 +335,19 @@ impl ByHand {
                 .map_err(|why| why.to_string()),
             false => Ok(line),
         });
-        let steps = list.and_then(|list| match list.trim().eq_ignore_ascii_case(HEAL) {
+        let is_repairing = list.as_ref().is_ok_and(|list| list.trim().eq_ignore_ascii_case(HEAL));
+        let steps = list.and_then(|list| match is_repairing {
             true => Ok(injected.iter().map(|kind| Step::repair(at, kind)).collect()),
             false => list.trim().split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
         });
 
-        let mut caller = Caller { stream, since: Instant::now(), open: Vec::new(), scope: None };
+        let mut caller =
+            Caller { stream, since: Instant::now(), open: Vec::new(), scope: None, is_repairing };
+        if is_repairing {
+            caller.open = std::mem::take(&mut self.waiting);
+            self.session.reported_without_effect.fetch_add(self.unreported.len(), Ordering::Relaxed);
+            self.unreported.drain(..).for_each(|response| caller.send(&response));
+        }
         let steps: Vec<Step> =
             steps.map_err(|error| caller.send(&Response::Refused { error })).unwrap_or_default();
         caller.scope = is_scoped.then(|| steps.iter().map(|step| step.action.kind()).collect());
@@ -360,17 +379,26 @@ impl ByHand {
             Injection::Doubtful(evidence) => Response::Doubtful { fault, evidence },
         };
 
-        for caller in self.earlier.iter_mut().chain(&mut self.caller) {
-            if let Some(place) = caller.open.iter().position(|open| *open == **requested) {
-                caller.open.remove(place);
-                return caller.send(&response);
-            }
+        let is_without_effect = !matches!(response, Response::Installed { .. });
+        let remove = |open: &mut Vec<Fault>| {
+            open.iter().position(|open| *open == **requested).map(|place| open.remove(place)).is_some()
+        };
+        if remove(&mut self.waiting) {
+            return self.unreported.extend(is_without_effect.then_some(response));
         }
+
+        let own = self.earlier.iter_mut().chain(&mut self.caller).position(|caller| remove(&mut caller.open));
         // A fault for which there are no nodes is skipped without being injected.
-        self.caller
-            .iter_mut()
-            .filter(|_| matches!(response, Response::Skipped { .. }))
-            .for_each(|it| it.send(&response));
+        let place = own.or(matches!(response, Response::Skipped { .. }).then_some(self.earlier.len()));
+        if let Some(caller) =
+            place.and_then(|place| self.earlier.iter_mut().chain(&mut self.caller).nth(place))
+        {
+            caller.send(&response);
+            let is_repair = history::internal::Fault::from((**requested).clone()).is_repair();
+            self.session
+                .reported_without_effect
+                .fetch_add(usize::from(is_without_effect && !is_repair), Ordering::Relaxed);
+        }
     }
 }
 
