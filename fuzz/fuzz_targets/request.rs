@@ -1,4 +1,4 @@
-//! Reads random bytes as the data of a TCP segment, in which faults look for requests.
+//! Reads random bytes as the data of a TCP connection, in which faults look for requests.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

@@ -3,7 +3,7 @@
 use super::args::TestArgs;
 use super::exit::Exit;
 use super::terminal::{self, signals};
-use crate::explore::steps::{Finding, Row, Step, Steps, WAYS};
+use crate::explore::steps::{Finding, LeftOut, Row, Step, Steps, WAYS};
 use crate::report::count::counted;
 use crate::spec::faults::registry;
 use crate::spec::{Faults, setup};
@@ -23,7 +23,10 @@ pub fn steps(args: TestArgs) -> Exit {
         let options = options_of_up(std::env::args().skip(2));
         explore(&Steps { options, command, roles, stop: &stop }, &ways)
     });
-    explored.map_or_else(|error| terminal::fail(&error, signals::exit_after_error()), |rows| conclude(&rows))
+    match explored {
+        Ok((rows, left_out)) => conclude(&rows, &left_out),
+        Err(error) => terminal::fail(&error, signals::exit_after_error()),
+    }
 }
 
 /// Returns the ways in which requests are to fail, and the roles of the system.
@@ -62,16 +65,24 @@ fn options_of_up(words: impl Iterator<Item = String>) -> Vec<String> {
     options
 }
 
-fn explore(steps: &Steps<'_>, ways: &[String]) -> Result<Vec<Row>, HarnessError> {
-    let (requests, left_out) = steps.learn()?;
+fn explore(steps: &Steps<'_>, ways: &[String]) -> Result<(Vec<Row>, Vec<LeftOut>), HarnessError> {
+    let (requests, mut left_out) = steps.learn()?;
     let applies = |step: &Step, way: &str| {
-        step.is_http || !["status", "twice"].iter().any(|of_http| way.contains(of_http))
+        step.is_http() || !["status", "twice"].iter().any(|of_http| way.contains(of_http))
     };
     let pairs = requests.iter().flat_map(|step| ways.iter().map(move |way| (step, way)));
     let pairs = Vec::from_iter(pairs.filter(|(step, way)| applies(step, way)));
 
-    let more =
-        if left_out > 0 { format!(", and {left_out} repetitions that are left out") } else { String::new() };
+    let more: usize = left_out.iter().map(|it| it.count).sum();
+    let more = if more > 0 { format!(", and {more} more that are left out") } else { String::new() };
+    left_out.extend(requests.iter().filter(|step| !ways.iter().any(|way| applies(step, way))).map(|step| {
+        LeftOut {
+            name: step.name.clone(),
+            count: 1,
+            why: "these ways of failing need plain HTTP".to_owned(),
+            is_repetition: false,
+        }
+    }));
     let (count, runs) = (counted(requests.len(), "request", "requests"), counted(pairs.len(), "run", "runs"));
     terminal::print(&format!("{count} between nodes{more}; {runs}\n\n"));
 
@@ -83,25 +94,34 @@ fn explore(steps: &Steps<'_>, ways: &[String]) -> Result<Vec<Row>, HarnessError>
             Finding::Holds => "holds".to_owned(),
             Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
             Finding::Unknown(why) => format!("unknown: {why}"),
+            Finding::Skipped(why) => format!("skipped: {why}"),
         };
         terminal::print(&format!("{:width$}  {:way_width$}  {result}\n", row.request, row.way));
         terminal::data(|| json!(row));
         Ok(row)
     };
-    pairs.into_iter().map(try_out).collect()
+    Ok((pairs.into_iter().map(try_out).collect::<Result<_, _>>()?, left_out))
 }
 
-/// Prints how to repeat each failure, and the verdict.
-fn conclude(rows: &[Row]) -> Exit {
+/// Prints what was left out, how to repeat each failure, and the verdict.
+fn conclude(rows: &[Row], left_out: &[LeftOut]) -> Exit {
+    for (place, requests @ LeftOut { name, count, why, .. }) in left_out.iter().enumerate() {
+        let (gap, count) = (if place == 0 { "\n" } else { "" }, counted(*count, "request", "requests"));
+        terminal::print(&format!("{gap}left out:  {name} ({count}): {why}\n"));
+        terminal::data(|| json!(requests));
+    }
+
     let broken = Vec::from_iter(rows.iter().filter(|row| matches!(row.result, Finding::Breaks(_))));
     for Row { request, way, reproduce, run, .. } in &broken {
         let stored = run.as_ref().map(|run| format!("  stored in:  {}\n", run.display())).unwrap_or_default();
         terminal::print(&format!("\n{request}, {way}\n  reproduce:  {reproduce}\n{stored}"));
     }
 
-    let (verdict, exit) = match rows.iter().filter(|row| row.result == Finding::Holds).count() {
+    let is_complete =
+        rows.iter().all(|row| row.result.is_harmless()) && left_out.iter().all(|it| it.is_repetition);
+    let (verdict, exit) = match rows.iter().any(|row| row.result == Finding::Holds) {
         _ if !broken.is_empty() => ("INVALID", Exit::Invalid),
-        held if held == rows.len() && held > 0 => ("VALID", Exit::Valid),
+        true if is_complete => ("VALID", Exit::Valid),
         _ => ("UNKNOWN", Exit::Unknown),
     };
     terminal::print(&format!("\n{verdict}\n"));

@@ -1,5 +1,7 @@
 //! Faults of single requests and of connections, `tribunal steps`, checks of progress, and faults from inside a test.
 
+mod effects;
+
 use crate::test_program::{ProgramResult, latest_digest, tribunal};
 use std::fs;
 use std::path::Path;
@@ -14,7 +16,7 @@ struct Bank(TempDir);
 impl Bank {
     fn new() -> Bank {
         let bank = Bank(TempDir::new().expect("there is a temporary directory"));
-        for name in ["bank.py", "bank.toml", "test_fixture.py"] {
+        for name in ["bank.py", "bank.toml", "test_fixture.py", "lost_replies.py", "secure_ledger.py"] {
             let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/requests").join(name);
             fs::copy(original, bank.0.path().join(name)).expect("the directory is ours");
         }

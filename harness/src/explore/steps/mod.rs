@@ -5,7 +5,7 @@
 
 mod requests;
 
-pub use requests::Step;
+pub use requests::{LeftOut, Step};
 
 use super::sweep::child::run_until_stopped;
 use crate::backends::nodes::program;
@@ -54,24 +54,30 @@ pub enum Finding {
     /// With the rules that are violated.
     Breaks(Vec<String>),
     Unknown(String),
+    /// The request has no reply that could fail, for this reason.
+    Skipped(String),
 }
 
 /// A run that has ended.
 struct Ended {
     finding: Finding,
     run: PathBuf,
-    /// The facts about the requests that its fault has hit.
+    /// The facts about the requests that its fault has hit, and about those that it has left alone.
     hits: Vec<Value>,
+    spared: Vec<Value>,
 }
 
 impl Steps<'_> {
-    /// Runs the command without faults, and returns its requests between nodes, and how many repetitions of them are left out.
+    /// Runs the command without faults, and returns its requests between nodes: those to try, and those that are left out.
     ///
     /// # Errors
     /// If it does not pass, or causes no such request.
-    pub fn learn(&self) -> Result<(Vec<Step>, usize), HarnessError> {
-        let Ended { finding, run, hits } = self.run("request:list")?;
-        let (steps, left_out) = requests::steps(&hits, &self.roles);
+    pub fn learn(&self) -> Result<(Vec<Step>, Vec<LeftOut>), HarnessError> {
+        let Ended { finding, run, hits, .. } = self.run("request:list")?;
+        let (steps, mut left_out) = requests::steps(&hits, &self.roles);
+        let all: u64 =
+            evidence::read_repairs(&run, "repaired").iter().filter_map(|it| it["count"].as_u64()).sum();
+        left_out.extend(LeftOut::unlisted(hits.len(), all as usize));
         let failed = |why: String| {
             let advice = format!("Its output is in {}.", run.join(OUTPUT_FILE).display());
             HarnessError::new("list the requests of the command", why).advise(advice)
@@ -84,7 +90,7 @@ impl Steps<'_> {
             _ if steps.is_empty() => {
                 Err(failed("no node has sent a request to another one while it ran".to_owned()))
             }
-            Finding::Unknown(why) => Err(failed(why)),
+            Finding::Unknown(why) | Finding::Skipped(why) => Err(failed(why)),
             Finding::Holds => {
                 let _kept = fs::remove_dir_all(&run);
                 Ok((steps, left_out))
@@ -98,14 +104,10 @@ impl Steps<'_> {
     /// If the cluster cannot be started, or the search is stopped.
     pub fn try_out(&self, step: &Step, way: &str) -> Result<Row, HarnessError> {
         let fault = format!("{way}:{}", step.selection);
-        let Ended { finding, run, hits } = self.run(&fault)?;
+        let Ended { finding, run, hits, spared } = self.run(&fault)?;
 
-        let result = if hits.is_empty() {
-            Finding::Unknown("the request was not sent this time".to_owned())
-        } else {
-            finding
-        };
-        let run = Some(run).filter(|run| result != Finding::Holds || fs::remove_dir_all(run).is_err());
+        let result = finding_of_step(step, finding, &hits, &spared);
+        let run = Some(run).filter(|run| !result.is_harmless() || fs::remove_dir_all(run).is_err());
         let reproduce = format!("tribunal {}", quote_for_shell(&self.words("tribunal", &fault)));
         Ok(Row {
             request: step.name.clone(),
@@ -156,8 +158,45 @@ impl Steps<'_> {
         );
         let _only_for_reading =
             fs::write(run.join(OUTPUT_FILE), [&output.stdout[..], &output.stderr].concat());
-        let has_passed = last("command").and_then(|line| line["command"]["passed"].as_bool());
-        Ok(Ended { finding: finding(&result, has_passed), hits: evidence::read_repairs(&run, "hit"), run })
+        let [hits, spared] = ["hit", "spared"].map(|fact| evidence::read_repairs(&run, fact));
+
+        // `tribunal fault` exits with 2 after a command that has passed, unless its fault was installed.
+        let is_installed = hits.iter().any(|hit| hit["doubt"].is_null());
+        let has_passed = last("command").and_then(|line| {
+            Some(line["command"]["passed"].as_bool()? || !is_installed && line["command"]["code"] == 2)
+        });
+        Ok(Ended { finding: finding(&result, has_passed), hits, spared, run })
+    }
+}
+
+impl Finding {
+    /// Returns whether the request has failed without harm, or cannot fail in this way.
+    pub fn is_harmless(&self) -> bool {
+        matches!(self, Finding::Holds | Finding::Skipped(_))
+    }
+}
+
+/// Returns what a run shows about a step. It holds only if the fault has certainly had its effect on that request.
+fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value]) -> Finding {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let spared = spared.iter().find(|fact| fact["number"] == step.nth);
+
+    match (of_run, hits.first(), spared) {
+        (breaks @ Finding::Breaks(_), Some(_), _) => breaks,
+        (Finding::Breaks(rules), None, _) => {
+            Finding::Unknown(format!("the fault has hit nothing, and yet this breaks: {}", rules.join("; ")))
+        }
+        (_, _, Some(fact)) => Finding::Skipped(text(&fact["why"])),
+        (_, None, None) => {
+            Finding::Unknown("the request was not sent this time, or has got no reply".to_owned())
+        }
+        (_, Some(hit), None) if !step.is_hit_by(hit) => {
+            Finding::Unknown("another request was hit this time".to_owned())
+        }
+        (_, Some(hit), None) if !hit["doubt"].is_null() => {
+            Finding::Unknown(format!("the fault is doubtful: {}", text(&hit["doubt"])))
+        }
+        (of_run, Some(_), None) => of_run,
     }
 }
 
@@ -178,5 +217,37 @@ fn finding(result: &Value, has_passed: Option<bool>) -> Finding {
         (true, Some(why), _) => Finding::Unknown(why),
         (true, None, None) => Finding::Unknown("the command was cut off".to_owned()),
         (true, None, Some(_)) => Finding::Holds,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_step_holds_only_if_its_own_request_was_certainly_hit() {
+        let hit = |number: u32, table: &str, doubt: Option<&str>| {
+            let request = json!({"protocol": "sql", "verb": "INSERT", "subject": table});
+            json!({"caller": 1, "server": 2, "port": 80, "request": request, "number": number, "doubt": doubt})
+        };
+        let step = requests::steps(&[hit(1, "charges", None)], &Roles::default()).0.remove(0);
+        let found = |hits: &[Value], spared: &[Value]| {
+            json!(finding_of_step(&step, Finding::Holds, hits, spared))["result"].clone()
+        };
+
+        assert_eq!(found(&[hit(1, "charges", None)], &[]), "holds");
+        assert_eq!(found(&[], &[json!({"number": 1, "why": "it has no reply"})]), "skipped");
+        for hits in [
+            vec![],
+            vec![hit(2, "charges", None)],
+            vec![hit(1, "audit", None)],
+            vec![hit(1, "charges", Some("TLS"))],
+        ] {
+            assert_eq!(found(&hits, &[]), "unknown", "{hits:?}");
+        }
+
+        let breaks = Finding::Breaks(vec!["a rule".to_owned()]);
+        assert_eq!(finding_of_step(&step, breaks.clone(), &[hit(1, "charges", Some("TLS"))], &[]), breaks);
     }
 }

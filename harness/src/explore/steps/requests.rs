@@ -5,22 +5,40 @@
 
 use cluster::Roles;
 use history::NodeId;
+use history::wildcards::matches_pattern;
 use linux::net::internal::{Protocol, Request};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// How many requests of one kind are steps. Loops and polls would add the same again.
+/// How many requests with the same content are steps. Loops and polls would add the same again.
 const MAX_REPETITIONS: usize = 3;
+/// How many requests of one kind are steps, although their contents differ.
+const MAX_OF_KIND: usize = 20;
+/// The commands that end a transaction. They are equal only if their transactions are.
+const ENDS: [&str; 7] = ["COMMIT", "END", "ROLLBACK", "EXEC", "DISCARD", "TX.COMMIT", "TX.ROLLBACK"];
 
 /// A request that can be made to fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
     /// What it is, for people.
     pub name: String,
-    /// The words of a fault that select it.
+    /// The words of a fault that select it, and its place among the requests that fit them.
     pub selection: String,
-    pub is_http: bool,
+    pub nth: usize,
+    kind: Request,
+}
+
+/// Requests that are not made to fail.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct LeftOut {
+    /// What they are, for people.
+    #[serde(rename = "left_out")]
+    pub name: String,
+    pub count: usize,
+    pub why: String,
+    /// Whether a request with the same content is tried.
+    pub is_repetition: bool,
 }
 
 #[derive(Deserialize)]
@@ -28,59 +46,118 @@ struct Listed {
     caller: NodeId,
     server: NodeId,
     port: u16,
+    caller_port: Option<u16>,
     request: Request,
+    /// Equal for requests with the same content.
+    same_as: Option<u32>,
 }
 
-/// Returns the steps among the facts of `request:list`, and how many repetitions are left out. Requests of clients are none.
-pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, usize) {
+impl Step {
+    /// Returns whether it is a request of HTTP.
+    pub fn is_http(&self) -> bool {
+        self.kind.protocol == Protocol::Http
+    }
+
+    /// Returns whether this fact is about its request.
+    pub(super) fn is_hit_by(&self, fact: &Value) -> bool {
+        let request = Request::deserialize(&fact["request"]);
+        fact["number"] == self.nth && request.is_ok_and(|request| kind(&request) == self.kind)
+    }
+}
+
+impl LeftOut {
+    /// Returns the requests that the evidence had no room for, if there are any.
+    pub(super) fn unlisted(listed: usize, all: usize) -> Option<LeftOut> {
+        let why = format!("only the first {listed} requests are listed, with those of the command itself");
+        let name = "all later requests".to_owned();
+        (all > listed).then(|| LeftOut { name, count: all - listed, why, is_repetition: false })
+    }
+}
+
+/// Returns the steps among the facts of `request:list`, and what is left out. Requests of clients are neither.
+pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
     let listed = Vec::from_iter(facts.iter().filter_map(|fact| Listed::deserialize(fact).ok()));
     let role = |node: NodeId| roles.of(node).map_or_else(|| node.to_string(), str::to_owned);
-    let service = |it: &Listed| (role(it.caller), role(it.server), it.port);
-    let is_understood = |it: &Listed| !it.request.verb.is_empty();
+    let services = Vec::from_iter(listed.iter().map(|it| (role(it.caller), role(it.server), it.port)));
 
-    let (mut steps, mut counts, mut left_out) = (Vec::new(), BTreeMap::<String, usize>::new(), 0);
-    for one in &listed {
-        // Beside requests that are understood, the rest is the login.
-        if !is_understood(one)
-            && listed.iter().any(|other| is_understood(other) && service(other) == service(one))
-        {
+    let (mut steps, mut left_out) = (Vec::new(), Vec::<LeftOut>::new());
+    let (mut of_content, mut of_kind) = (BTreeMap::<_, usize>::new(), BTreeMap::<_, usize>::new());
+    for (place, content) in contents(&listed).into_iter().enumerate() {
+        let (service @ (caller, server, port), request) = (&services[place], &listed[place].request);
+        let kind = kind(request);
+        let fits = |other: &usize| services[*other] == *service && selects(&kind, &listed[*other].request);
+        let nth = (0..=place).filter(fits).count();
+
+        let tried = content.map(|content| of_content.entry((service, content)).or_default());
+        let tried_of_kind = of_kind.entry((service, kind.to_string())).or_default();
+        let is_repetition = tried.as_ref().is_some_and(|tried| **tried > 0);
+        if *tried_of_kind < MAX_OF_KIND && tried.as_ref().is_none_or(|tried| **tried < MAX_REPETITIONS) {
+            *tried_of_kind += 1;
+            tried.into_iter().for_each(|tried| *tried += 1);
+            let place = if nth > 1 { format!(" ({nth})") } else { String::new() };
+            let selection = format!("links={caller}/{server}:port={port}{}:nth={nth}", filter(&kind));
+            steps.push(Step {
+                name: format!("{caller} → {server}: {request}{place}"), selection, nth, kind
+            });
             continue;
         }
-        let ((caller, server, port), request) = (service(one), &one.request);
-        let kind = format!("links={caller}/{server}:port={port}{}", filter(request));
 
-        let nth = *counts.entry(kind.clone()).and_modify(|count| *count += 1).or_insert(1);
-        if nth > MAX_REPETITIONS {
-            left_out += 1;
-            continue;
+        let name = format!("{caller} → {server}: {kind}");
+        let why = match is_repetition {
+            true => "the same request is tried earlier".to_owned(),
+            false => {
+                format!("only {MAX_OF_KIND} of one kind are tried, and these are not known to repeat one")
+            }
+        };
+        match left_out.iter_mut().find(|it| it.name == name && it.is_repetition == is_repetition) {
+            Some(earlier) => earlier.count += 1,
+            None => left_out.push(LeftOut { name, count: 1, why, is_repetition }),
         }
-        let name = format!(
-            "{caller} → {server}: {request}{}",
-            if nth > 1 { format!(" ({nth})") } else { String::new() }
-        );
-        steps.push(Step {
-            name,
-            selection: format!("{kind}:nth={nth}"),
-            is_http: request.protocol == Protocol::Http,
-        });
     }
     (steps, left_out)
 }
 
-/// Returns the words that select requests of the same kind.
-fn filter(Request { protocol, verb, subject }: &Request) -> String {
+/// Returns for each request what is equal for its repetitions; `None` if none can be recognised.
+fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
+    let mut transactions = BTreeMap::<_, Vec<Option<u32>>>::new();
+    let content = |it: &Listed| {
+        let transaction = transactions.entry((it.caller, it.caller_port, it.server, it.port)).or_default();
+        transaction.push(it.same_as);
+        match ENDS.contains(&&*it.request.verb) {
+            true => std::mem::take(transaction).into_iter().collect(),
+            false => Some(vec![it.same_as?]),
+        }
+    };
+    listed.iter().map(content).collect()
+}
+
+/// Returns a request without the parts of its path that look like ids.
+fn kind(request: &Request) -> Request {
     let is_fixed = |part: &str| {
         let is_version = part.strip_prefix('v').is_some_and(|number| number.parse::<u8>().is_ok());
         is_version || part.chars().all(|letter| letter.is_ascii_alphabetic() || "-_.".contains(letter))
     };
+    let mut kind = request.clone();
+    if request.protocol == Protocol::Http {
+        let parts = request.subject.split('/').map(|part| if is_fixed(part) { part } else { "*" });
+        kind.subject = Vec::from_iter(parts).join("/");
+    }
+    kind
+}
+
+/// Returns the words that select requests of a kind.
+fn filter(Request { protocol, verb, subject, .. }: &Request) -> String {
     match protocol {
-        Protocol::Http => {
-            let parts = subject.split('/').map(|part| if is_fixed(part) { part } else { "*" });
-            format!(":method={verb}:path={}", Vec::from_iter(parts).join("/"))
-        }
-        Protocol::Sql | Protocol::Redis => format!(":command={verb}"),
+        Protocol::Http => format!(":method={verb}:path={subject}"),
+        Protocol::Sql | Protocol::Redis | Protocol::Amqp => format!(":command={verb}"),
         Protocol::Tls | Protocol::Other => String::new(),
     }
+}
+
+/// Returns whether the words for a kind also select this request, which may be of another.
+fn selects(kind: &Request, request: &Request) -> bool {
+    let has_path = kind.protocol != Protocol::Http || matches_pattern(&kind.subject, &request.subject);
+    kind.is_opaque() || kind.protocol == request.protocol && kind.verb == request.verb && has_path
 }
 
 #[cfg(test)]
@@ -88,28 +165,62 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    #[test]
-    fn steps_name_roles_and_leave_out_ids_logins_clients_and_long_repetitions() {
-        let fact = |caller: Option<u16>, server: u16, protocol: &str, verb: &str, subject: &str| {
+    /// Returns the steps of requests from an app, each with its protocol, its words and the number of its content.
+    fn steps_of<'r>(
+        requests: impl IntoIterator<Item = (&'r str, &'r str, Option<u32>)>,
+    ) -> (Vec<Step>, Vec<LeftOut>) {
+        let fact = |(place, (protocol, words, same_as)): (usize, (&str, &str, Option<u32>))| {
+            let (verb, subject) = words.split_once(' ').unwrap_or((words, ""));
             let request = json!({"protocol": protocol, "verb": verb, "subject": subject});
-            json!({"fact": "hit", "caller": caller, "server": server, "port": 80, "request": request})
+            let caller =
+                (subject != "/of-clients").then_some(if protocol == "http" { 1 + place % 2 } else { 1 });
+            json!({"caller": caller, "server": 3, "port": 80, "request": request, "same_as": same_as})
         };
-        let mut facts = vec![
-            fact(None, 1, "http", "POST", "/buy"),
-            fact(Some(1), 3, "other", "", ""),
-            fact(Some(1), 4, "http", "PUT", "/v1/orders/a7/pay"),
-            fact(Some(2), 4, "http", "PUT", "/v1/orders/b8/pay"),
-        ];
-        facts.extend(vec![fact(Some(1), 3, "sql", "COMMIT", ""); 5]);
+        let roles = Roles::new([("app", 2), ("db", 1)].map(|(role, count)| (role.to_owned(), count)));
+        steps(&Vec::from_iter(requests.into_iter().enumerate().map(fact)), &roles)
+    }
 
-        let roles =
-            Roles::new([("app", 2), ("db", 1), ("pay", 1)].map(|(role, count)| (role.to_owned(), count)));
-        let (steps, left_out) = steps(&facts, &roles);
-        assert_eq!((steps.len(), left_out), (5, 2));
-        assert_eq!(steps[1].selection, "links=app/pay:port=80:method=PUT:path=/v1/orders/*/pay:nth=2");
+    fn counts(left_out: &[LeftOut]) -> Vec<(&str, usize, bool)> {
+        left_out.iter().map(|it| (&*it.name, it.count, it.is_repetition)).collect()
+    }
+
+    #[test]
+    fn a_step_names_roles_leaves_ids_open_and_counts_all_that_its_words_select() {
+        let (steps, left_out) = steps_of([
+            ("http", "POST /of-clients", Some(1)),
+            ("http", "PUT /v1/orders/a7/pay", Some(2)),
+            ("http", "PUT /v1/orders/b8", Some(3)),
+            ("other", "", None),
+        ]);
+        let selections =
+            Vec::from_iter(steps.iter().map(|step| &step.selection["links=app/db:port=80".len()..]));
+        let expected =
+            [":method=PUT:path=/v1/orders/*/pay:nth=1", ":method=PUT:path=/v1/orders/*:nth=2", ":nth=3"];
+        assert_eq!((selections, left_out), (expected.to_vec(), Vec::new()));
+        assert_eq!(steps[1].name, "app → db: PUT /v1/orders/b8 (2)");
+    }
+
+    #[test]
+    fn only_requests_with_the_same_content_are_repetitions() {
+        let audit = [("sql", "INSERT audit", Some(1)), ("sql", "COMMIT", Some(2))];
+        let charge = [("sql", "INSERT charges", Some(3)), ("sql", "COMMIT", Some(2))];
+        let (steps, left_out) = steps_of([audit.repeat(5), charge.to_vec()].concat());
+
+        let last = Vec::from_iter(steps[6..].iter().map(|step| &*step.name));
+        assert_eq!(last, ["app → db: INSERT charges (6)", "app → db: COMMIT (6)"]);
+        assert_eq!(counts(&left_out), [("app → db: INSERT audit", 2, true), ("app → db: COMMIT", 2, true)]);
+    }
+
+    #[test]
+    fn too_many_requests_that_differ_or_cannot_be_read_are_named() {
+        let different = (0..MAX_OF_KIND as u32 + 2).map(|number| ("http", "POST /rpc", Some(number)));
+        let (steps, left_out) = steps_of(different.chain([("tls", "", None); MAX_OF_KIND + 1]));
+
+        assert_eq!(steps.len(), 2 * MAX_OF_KIND);
         assert_eq!(
-            (&*steps[2].name, &*steps[2].selection),
-            ("app → db: COMMIT", "links=app/db:port=80:command=COMMIT:nth=1")
+            counts(&left_out),
+            [("app → db: POST /rpc", 2, false), ("app → db: data in TLS", 1, false)]
         );
+        assert!(LeftOut::unlisted(5, 5).is_none() && LeftOut::unlisted(5, 6).is_some());
     }
 }

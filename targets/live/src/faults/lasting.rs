@@ -1,5 +1,5 @@
-//! Faults that hit single things until their repair, such as requests. One counts as installed when it has hit the first, and its repair
-//! names all that it has hit.
+//! Faults that hit single things until their repair, such as requests. One counts as installed when it has certainly had its effect on
+//! one of them, and its repair names all that it has hit.
 
 use super::{Injector, PendingResult};
 use history::fact;
@@ -32,7 +32,9 @@ struct Lasting {
 /// What one fault has hit.
 pub struct Hits {
     all: Vec<Evidence>,
-    first: Option<oneshot::Sender<Evidence>>,
+    /// What it has chosen, and then left alone.
+    spared: Vec<Evidence>,
+    result: Option<oneshot::Sender<FaultResult>>,
     ended: watch::Receiver<()>,
 }
 
@@ -48,14 +50,43 @@ impl Hits {
         timeout(POLL_INTERVAL, self.ended.changed()).await.is_ok()
     }
 
+    /// Records a hit that has had the promised effect.
     pub fn record(&mut self, hit: Evidence) {
-        let _unwanted = self.first.take().map(|first| first.send(hit.clone()));
+        self.report(FaultResult::Installed(hit.clone()));
         self.all.push(hit);
+    }
+
+    /// Records a hit that may have had another effect.
+    pub fn record_doubtful(&mut self, hit: Evidence) {
+        self.all.push(hit);
+    }
+
+    /// Records why something that fits the fault was not hit.
+    pub fn record_spared(&mut self, why: Evidence) {
+        self.spared.extend((self.spared.len() < MAX_NAMED).then_some(why));
+    }
+
+    /// Reports the result of the fault, unless it has one.
+    fn report(&mut self, result: FaultResult) {
+        let _unwanted = self.result.take().map(|sender| sender.send(result));
+    }
+
+    /// Reports the result of a fault that was never certain to have had its effect.
+    fn conclude(&mut self) {
+        self.report(match (self.all.first(), self.spared.first()) {
+            (Some(doubtful), _) => FaultResult::Doubtful(doubtful.to_string()),
+            (None, Some(spared)) => FaultResult::Skipped(spared.to_string()),
+            (None, None) => idle(),
+        });
     }
 }
 
-/// Lets `follow` record the hits of a fault, and end the fault at the repair of its kind. The result is known at the first hit, or at
-/// that repair, which drops `guard` at once.
+fn idle() -> FaultResult {
+    FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned())
+}
+
+/// Lets `follow` record the hits of a fault, and end the fault at the repair of its kind. The result is known at the first certain hit,
+/// or at that repair, which drops `guard` at once.
 pub fn begin<F>(
     injector: &Injector,
     kind: &Kind,
@@ -65,16 +96,16 @@ pub fn begin<F>(
 where
     F: Future<Output = Hits> + Send + 'static,
 {
-    let ((alive, ended), (report, first)) = (watch::channel(()), oneshot::channel());
-    let task = tokio::spawn(follow(Hits { all: Vec::new(), first: Some(report), ended }));
+    let ((alive, ended), (report, result)) = (watch::channel(()), oneshot::channel());
+    let task =
+        tokio::spawn(follow(Hits { all: Vec::new(), spared: Vec::new(), result: Some(report), ended }));
     injector.lasting.lock().entry(kind.to_string()).or_default().push(Lasting {
         _guard: Box::new(guard),
         _alive: alive,
         task,
     });
 
-    let idle = || FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned());
-    Box::pin(async move { first.await.map_or_else(|_| idle(), FaultResult::Installed) })
+    Box::pin(async move { result.await.unwrap_or_else(|_| idle()) })
 }
 
 /// Ends the faults of a kind, and names what they have hit. `what` is the word for these things.
@@ -83,9 +114,12 @@ pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingRes
     let tasks = Vec::from_iter(lasting.into_iter().map(|lasting| lasting.task));
 
     Box::pin(async move {
-        let mut hits = Vec::new();
+        let (mut hits, mut spared) = (Vec::new(), Vec::new());
         for task in tasks {
-            hits.extend(task.await.map(|hits| hits.all).unwrap_or_default());
+            let Ok(mut of_fault) = task.await else { continue };
+            of_fault.conclude();
+            hits.extend(of_fault.all);
+            spared.extend(of_fault.spared);
         }
 
         let count = hits.len();
@@ -96,6 +130,6 @@ pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingRes
                 false => all.facts.extend(hit.facts),
             }
         }
-        FaultResult::Installed(all)
+        FaultResult::Installed(spared.into_iter().fold(all, |all, why| all.and("; ", why)))
     })
 }

@@ -6,7 +6,7 @@ use super::{Injector, Mechanism, PendingResult, at_once};
 use crate::platform::Platform;
 use history::fact;
 use history::internal::{End, Evidence, FaultResult, OpenFault};
-use linux::net::internal::{Filter, Hit, Rule, Tampering};
+use linux::net::internal::{Doubt, Filter, Hit, Outcome, Rule, Tampering};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,7 @@ fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
     begin(injector, &fault, tampering).unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
-/// Puts a fault into force until the repair of its kind. Its result is known at its first hit, or at that repair.
+/// Puts a fault into force until the repair of its kind. Its result is known at its first certain hit, or at that repair.
 pub fn begin(
     injector: &Arc<Injector>,
     fault: &OpenFault,
@@ -79,27 +79,31 @@ async fn follow(
     let mut is_over = false;
     while !is_over {
         is_over = hits.is_over().await;
-        for hit in tampering::take_hits(&injector.cluster, number, is_over) {
-            // A copy that does not arrive is no hit.
-            if tampering != Tampering::Copy || send_copy(&injector, &hit).await {
-                hits.record(evidence(&injector, &scope, hit, tampering));
+        for mut hit in tampering::take_hits(&injector.cluster, number, is_over) {
+            if tampering == Tampering::Copy {
+                // A copy that does not arrive is no hit.
+                let Some(is_answered) = send_copy(&injector, &hit).await else { continue };
+                hit.doubt = (!is_answered).then_some(Doubt::NoReply);
             }
+            let record = match (hit.spared, hit.doubt) {
+                (Some(_), _) => Hits::record_spared,
+                (None, Some(_)) => Hits::record_doubtful,
+                (None, None) => Hits::record,
+            };
+            record(&mut hits, evidence(&injector, &scope, hit, tampering));
         }
     }
     hits
 }
 
-/// Sends a request again, on a connection of its own. Returns whether it was sent.
-async fn send_copy(injector: &Injector, hit: &Hit) -> bool {
-    let Ok(server) = injector.cluster.hosts.open_endpoint(hit.server.into()) else { return false };
-    let Ok(Ok(mut stream)) = timeout(COPY_TIMEOUT, TcpStream::connect(server.address)).await else {
-        return false;
-    };
-    let is_sent = matches!(timeout(COPY_TIMEOUT, stream.write_all(&hit.copy)).await, Ok(Ok(())));
+/// Sends a request again, on a connection of its own. Returns whether the server has answered; `None` if it was not sent.
+async fn send_copy(injector: &Injector, hit: &Hit) -> Option<bool> {
+    let server = injector.cluster.hosts.open_endpoint(hit.server.into()).ok()?;
+    let mut stream = timeout(COPY_TIMEOUT, TcpStream::connect(server.address)).await.ok()?.ok()?;
+    timeout(COPY_TIMEOUT, stream.write_all(&hit.copy)).await.ok()?.ok()?;
 
     // Some servers abandon a request whose connection is closed.
-    let _unread = timeout(COPY_TIMEOUT, stream.read(&mut [0; 4096])).await;
-    is_sent
+    Some(matches!(timeout(COPY_TIMEOUT, stream.read(&mut [0; 4096])).await, Ok(Ok(1..))))
 }
 
 fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) -> Evidence {
@@ -116,6 +120,17 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) 
     );
 
     let request = hit.request.as_ref().map(ToString::to_string).unwrap_or_default();
+    let (caller, server, port) = (node(hit.caller.ip()), node(hit.server.ip()), hit.server.port());
+    if let Some(outcome) = hit.spared {
+        let why = if outcome == Outcome::Refused { "the server has refused it" } else { "it has no reply" };
+        return fact!(
+            "spared",
+            "{connection}: {request} was left alone, because {why}",
+            why,
+            number = hit.number
+        );
+    }
+
     let what = match tampering {
         Tampering::List => request,
         Tampering::LoseRequest => format!("{request} was lost"),
@@ -127,6 +142,10 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) 
         Tampering::Refuse => "refused".to_owned(),
         Tampering::Stall | Tampering::DropResets => "its data is dropped".to_owned(),
     };
-    let (caller, server, port) = (node(hit.caller.ip()), node(hit.server.ip()), hit.server.port());
-    fact!("hit", "{connection}: {what}", caller, server, port, request = hit.request)
+    let doubt = hit.doubt.map(|doubt| doubt.to_string());
+    let but = doubt.as_ref().map(|doubt| format!(", but {doubt}")).unwrap_or_default();
+    fact!("hit", "{connection}: {what}{but}", caller, server, port, request = hit.request, doubt)
+        .with("caller_port", &hit.caller.port())
+        .with("number", &hit.number)
+        .with("same_as", &hit.same_as)
 }

@@ -3,14 +3,24 @@
 //! No proxy stands between the programs. While a fault lasts, a [`Tamperer`] sees each TCP segment of the servers, and decides what
 //! becomes of it. So it also reaches connections that were opened before, and costs nothing at other times. A [`RequestTap`] feeds
 //! it from the kernel, and the simulator from its own network.
+//!
+//! For each connection, `stream.rs` puts the bytes in order, and `conversation.rs` passes them to the module in `protocols/` that
+//! understands them. That module reports where requests are, and which data shows that one was executed.
 
+mod conversation;
 mod protocols;
+mod request;
 mod rule;
+mod selection;
+mod stream;
 mod tamperer;
 mod tap;
 pub(super) mod tcp_packet;
+#[cfg(test)]
+mod tests;
 
-pub use protocols::{Protocol, Request, recognise};
+pub use conversation::recognise;
+pub use request::{Doubt, Outcome, Protocol, Request};
 pub use rule::{Filter, Rule, Tampering};
 pub use tamperer::{Hit, Tamperer};
 #[cfg(target_arch = "x86_64")]

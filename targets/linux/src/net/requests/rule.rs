@@ -1,6 +1,6 @@
 //! What a fault does to which requests.
 
-use super::protocols::{Protocol, Request};
+use super::request::{Protocol, Purpose, Request};
 use history::wildcards::matches_pattern;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -18,9 +18,9 @@ pub enum Tampering {
     Status(u16),
     /// The HTTP request is copied, so that it can be sent again.
     Copy,
-    /// The connection is reset when the reply begins.
+    /// The connection is reset in place of the data that shows the outcome.
     LoseReply,
-    /// The connection ends in the middle of the reply's first segment.
+    /// The connection ends in the middle of that data.
     CutReply,
     /// The reply arrives so much later, or by a time that is drawn for it.
     DelayReply(Option<Duration>),
@@ -39,7 +39,7 @@ pub struct Filter {
     pub method: Option<String>,
     /// The path of HTTP, in which `*` stands for any text.
     pub path: Option<String>,
-    /// The command of SQL or Redis.
+    /// The command of SQL or Redis, or the method of AMQP.
     pub command: Option<String>,
     /// Whether the request must be one that may change something.
     pub only_writes: bool,
@@ -79,6 +79,11 @@ impl Rule {
             [method, command].into_iter().flatten().all(|verb| verb.eq_ignore_ascii_case(&request.verb));
         let has_path = path.as_ref().is_none_or(|path| matches_pattern(path, &request.subject));
         let has_protocol = if is_http { command.is_none() } else { !needs_http };
-        has_protocol && has_verb && has_path && (request.is_write() || !only_writes) && sent > *after_bytes
+        let has_purpose = match request.purpose {
+            Purpose::Session => command.is_some() && !only_writes,
+            Purpose::Read => !only_writes,
+            Purpose::Write | Purpose::Unknown => true,
+        };
+        has_protocol && has_verb && has_path && has_purpose && sent > *after_bytes
     }
 }

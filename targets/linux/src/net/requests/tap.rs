@@ -82,7 +82,8 @@ fn handle(
         .into_iter()
         .find(|(flag, _)| tcp.flags & flag != 0)
         .map_or(SegmentKind::Other, |(_, kind)| kind);
-    let segment = Segment { caller, server, is_for_server, kind, position: tcp.sequence, data: tcp.data };
+    let position = tcp.sequence.wrapping_add(u32::from(kind == SegmentKind::Connect));
+    let segment = Segment { caller, server, is_for_server, kind, position, data: tcp.data };
     let verdict = tamperer.lock().unwrap_or_else(PoisonError::into_inner).decide(segment, begun.elapsed());
 
     let reset = TcpPacket { flags: RST | ACK, data: &[], ..tcp };
@@ -92,6 +93,8 @@ fn handle(
         Verdict::Hold(time) => return Handled::Hold(*time),
         Verdict::Reset => (reset, Some(tcp.response(RST | ACK, &[]))),
         Verdict::Cut(length) => (TcpPacket { flags: FIN | ACK, data: &tcp.data[..*length], ..tcp }, None),
+        Verdict::Shorten(length) => (TcpPacket { flags: ACK, data: &tcp.data[..*length], ..tcp }, None),
+        Verdict::Absorb => (reset, Some(tcp.response(ACK, &[]))),
         Verdict::Answer(bytes) => (reset, Some(tcp.response(FIN | ACK, bytes))),
     };
 

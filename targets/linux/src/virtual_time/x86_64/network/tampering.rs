@@ -7,6 +7,9 @@ use crate::virtual_time::RESOLUTION;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+/// How many more bytes a caller may send whose data is absorbed.
+const ABSORBED: u64 = 1 << 20;
+
 impl Network {
     /// Returns what goes on in place of a packet that arrives at a server or leaves it. Other packets stay as they are.
     pub(super) fn tamper(&mut self, mut packet: Packet, is_arriving: bool) -> Option<Packet> {
@@ -46,6 +49,15 @@ impl Network {
                 bytes.truncate(length);
                 *is_last = true;
                 return Some(packet);
+            }
+            (Some(Verdict::Shorten(length)), Segment::Data { bytes, is_last, .. }) => {
+                bytes.truncate(length);
+                *is_last = false;
+                return Some(packet);
+            }
+            (Some(Verdict::Absorb), Segment::Data { offset, bytes, is_last, sent_at }) => {
+                let next = *offset + bytes.len() as u64 + u64::from(*is_last);
+                Segment::Ack { next, limit: next + ABSORBED, has_gap: false, echo: Some(*sent_at) }
             }
             (Some(Verdict::Reset), _) => Segment::Reset,
             (Some(Verdict::Answer(bytes)), _) => {

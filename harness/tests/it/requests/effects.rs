@@ -1,0 +1,163 @@
+//! A fault of requests is `installed` only if its promised effect has happened, and no other result goes unnoticed.
+
+use super::Bank;
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+const POSTGRES: &str = r#"
+user = "postgres"
+start = ["sh", "-ec", """
+PATH=$PATH:$(echo /usr/lib/postgresql/*/bin | tr ' ' :)
+install -m 600 key.pem cert.pem {{ data }}; cd {{ data }}; echo secret > password
+initdb -D pg -N -A scram-sha-256 -U postgres --pwfile password
+echo 'host all all all scram-sha-256' >> pg/pg_hba.conf
+exec postgres -D pg -F -l -h {{ ip }} -k '' -c ssl_cert_file=../cert.pem -c ssl_key_file=../key.pem"""]
+stop = "INT"
+ports = { client = 5432 }
+ready = { command = ["pg_isready", "-h", "{{ ip }}"] }
+"#;
+
+const MARIADB: &str = r#"
+user = "mysql"
+files."init.sql" = """
+CREATE DATABASE d;
+CREATE TABLE d.t (id int);
+GRANT ALL ON d.* TO app IDENTIFIED BY 'secret';
+"""
+setup = ["mariadb-install-db", "--no-defaults", "--datadir={{ data }}/db", "--skip-test-db", "--innodb-log-file-size=8M"]
+start = ["sh", "-ec", """
+exec mariadbd --no-defaults --datadir={{ data }}/db --innodb-log-file-size=8M --socket=@tribunal-{{ ip }} --skip-name-resolve \
+    --bind-address={{ ip }} --init-file={{ dir }}/init.sql --ssl-cert=$PWD/cert.pem --ssl-key=$PWD/key.pem"""]
+ports = { client = 3306 }
+"#;
+
+const REDIS: &str = r#"
+start = ["redis-server", "--bind", "{{ ip }}", "--requirepass", "secret", "--save", "", "--dir", "{{ data }}"]
+ports = { client = 6379 }
+"#;
+
+const RABBITMQ: &str = r#"use = "rabbitmq""#;
+
+const LEDGER: &str = r#"
+start = ["python3", "secure_ledger.py", "ledger", "{{ ip }}", ""]
+ports = { secure = 7443 }
+"#;
+
+const FRONT: &str = r#"
+[[process]]
+name = "front"
+role = "front"
+start = ["python3", "secure_ledger.py", "front", "{{ ip }}", "{{ roles.db[0].ip }}"]
+ports = { client = 7000 }
+
+[[check]]
+name = "nothing is charged twice"
+log = "charged again"
+"#;
+
+impl Bank {
+    /// Returns a directory with a certificate and `db.toml`, in which the role `db` has this process.
+    fn with_server(roles: &str, process: &str) -> Bank {
+        let bank = Bank::new();
+        let name = if process == RABBITMQ { "" } else { "name = \"db\"" };
+        let definition = format!(
+            "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 150\n[[process]]\n{name}\nrole = \"db\"\n{process}"
+        );
+        fs::write(bank.0.path().join("db.toml"), definition).expect("the directory is ours");
+
+        let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=db";
+        let made = Command::new("openssl").args(words.split(' ')).current_dir(&bank.0).output();
+        assert!(made.expect("openssl starts").status.success());
+        // The databases do not run as root.
+        for path in [bank.0.path(), &bank.0.path().join("key.pem")] {
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("the file is ours");
+        }
+        bank
+    }
+
+    /// Runs a script in `tribunal up`, in which `$0` is the program.
+    #[track_caller]
+    fn expect_script(&self, code: i32, script: &str, text: &str) {
+        let mut command = self.command("up bank.toml --on netns --set worker=no-work -- sh -c");
+        self.expect(code, command.args([script, env!("CARGO_BIN_EXE_tribunal")]), text);
+    }
+}
+
+/// Loses so many replies to writes of a client. The script fails if a fault is installed without its effect.
+fn lose_replies(client: &str, server: &str, rounds: usize) {
+    let bank = Bank::with_server("db = 1", server);
+    let mut command =
+        bank.command(&format!("up db.toml --on netns -- python3 lost_replies.py {client} {rounds}"));
+    let ended = bank.expect(0, &mut command, "counts: ");
+
+    let counts = ended.out.lines().find_map(|line| line.strip_prefix("counts: ")).expect("the script counts");
+    println!("{client}: {counts}");
+    let counts: BTreeMap<String, usize> = serde_json::from_str(counts).expect("the counts are JSON");
+    let with = |word: &str| {
+        counts.iter().filter(|(kind, _)| kind.contains(word)).map(|(_, count)| count).sum::<usize>()
+    };
+    // Only TLS leaves doubts: a quarter of the connections to databases, and the open ones of HTTPS.
+    assert!(with("skipped") == 0 && 3 * with("installed") > rounds, "{client}: {counts:?}");
+}
+
+#[test]
+#[ignore = "real: needs root, Python, PostgreSQL and openssl"]
+fn postgres_has_executed_the_statement_whose_reply_is_lost() {
+    lose_replies("pgbench", POSTGRES, 4);
+}
+
+#[test]
+#[ignore = "soak: loses 200 replies for each of seven clients, which it needs with their servers"]
+fn soak_each_lost_reply_that_is_installed_was_executed() {
+    let clients = [
+        ("psycopg", POSTGRES),
+        ("asyncpg", POSTGRES),
+        ("pgbench", POSTGRES),
+        ("pymysql", MARIADB),
+        ("redis", REDIS),
+        ("pika", RABBITMQ),
+        ("requests", LEDGER),
+    ];
+    // Each mostly waits for its faults.
+    std::thread::scope(|scope| {
+        for (client, server) in clients {
+            scope.spawn(move || lose_replies(client, server, tiers::scaled(24, 200)));
+        }
+    });
+}
+
+#[test]
+#[ignore = "real: needs root, Python, curl and openssl"]
+fn steps_finds_a_wrong_retry_inside_tls() {
+    let bank = Bank::with_server("db = 1, front = 1", &format!("{LEDGER}{FRONT}"));
+    let mut command = bank.command("steps db.toml --on netns --nemesis request:lose-reply");
+    command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/"]);
+
+    let ended = bank.expect(1, &mut command, "data in TLS (2)  lose-reply  BREAKS: nothing is charged twice");
+    assert!(ended.out.contains("2 requests between nodes; 2 runs"), "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs root, Python and curl"]
+fn a_fault_by_hand_that_hits_nothing_makes_heal_or_else_up_exit_with_2() {
+    let (bank, fault) = (Bank::new(), "$0 fault request:lose:path=");
+    let hit =
+        format!("{fault}/limit; curl -s http://$TRIBUNAL_HOST_LEDGER:7000/limit; $0 fault heal || exit 9");
+
+    bank.expect_script(0, &format!("{hit}; {fault}/other; $0 fault heal; test $? = 2"), "skipped: nothing");
+    bank.expect_script(2, &format!("{hit}; {fault}/other"), "1 fault was skipped or doubtful");
+}
+
+#[test]
+#[ignore = "real: needs root, Python and curl"]
+fn a_status_reaches_a_caller_that_sends_a_large_body_before_it_reads() {
+    let upload = "import http.client, os; c = http.client.HTTPConnection(os.environ['TRIBUNAL_HOST_LEDGER'], 7000, timeout=60); \
+                  c.request('POST', '/', b'x' * 8_000_000); print('status', c.getresponse().status)";
+    Bank::new().expect_script(
+        0,
+        &format!("$0 fault request:status=429 -- python3 -c \"{upload}\""),
+        "status 429\n",
+    );
+}

@@ -1,0 +1,123 @@
+//! Follows the requests and replies of one connection, in whichever protocol it turns out to have.
+
+use super::protocols::{self, Asked, Event, Id, Log, Opaque, Reader, Switch};
+use super::request::{Doubt, Outcome, Request};
+use std::collections::BTreeMap;
+
+/// With more requests that lack a reply, the connection counts as not understood.
+const MAX_OPEN: usize = 100_000;
+
+#[derive(Debug)]
+pub(super) struct Conversation {
+    reader: Box<dyn Reader>,
+    log: Log,
+    /// The requests without an outcome.
+    open: BTreeMap<Id, Asked>,
+    /// Whether the reader may have missed requests, and whether the caller has sent some without waiting for the open ones.
+    is_joined: bool,
+    has_overlap: bool,
+    has_begun: bool,
+}
+
+/// An event, and the bytes of the data that have led to it.
+pub(super) struct Found {
+    pub event: Event,
+    pub start: usize,
+    pub end: usize,
+}
+
+impl Conversation {
+    /// `is_joined` is whether the connection has carried data before.
+    pub fn new(is_joined: bool) -> Conversation {
+        let (log, open) = Default::default();
+        Conversation {
+            reader: Box::<Opaque>::default(),
+            log,
+            open,
+            is_joined,
+            has_overlap: false,
+            has_begun: false,
+        }
+    }
+
+    /// Returns the caller's last request, if it has no outcome yet.
+    pub fn last_open(&self) -> Option<&Asked> {
+        self.open.values().next_back()
+    }
+
+    /// Notes whether the last request is being kept from the server.
+    pub fn withhold(&mut self, is_withheld: bool) {
+        self.reader.withhold(is_withheld);
+    }
+
+    /// Reads the next bytes of the caller, or of the server.
+    pub fn read(&mut self, data: &[u8], is_of_caller: bool) -> Vec<Found> {
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        let detected = match is_of_caller {
+            true => self.reader.is_guess().then(|| protocols::detect(data)),
+            false => is_first.then(|| protocols::detect_greeting(data)),
+        };
+        if let Some(reader) = detected.flatten() {
+            self.reader = reader;
+        }
+
+        let (mut found, mut rest, earlier) = (Vec::new(), data, self.last_open().map(|asked| asked.id));
+        while !rest.is_empty() {
+            let start = data.len() - rest.len();
+            let read = match is_of_caller {
+                _ if self.open.len() > MAX_OPEN => Err(Switch::Lost),
+                true => self.reader.read_caller(&mut rest, &mut self.log),
+                false => self.reader.read_server(&mut rest, &mut self.log),
+            };
+            self.collect(&mut found, (start, data.len() - rest.len()), earlier);
+
+            let Err(switch) = read else { continue };
+            // Data of the server that is not understood may be a reply. That of the caller is a request of another kind.
+            let outcome =
+                if is_of_caller { Outcome::Unanswered } else { Outcome::Unknown(Doubt::UnknownProtocol) };
+            self.open.keys().for_each(|id| self.log.answer(*id, outcome));
+            self.collect(&mut found, (start, data.len()), None);
+            match switch {
+                Switch::To(reader) => self.reader = reader,
+                Switch::Lost => {
+                    (self.reader, self.is_joined, rest) = (Box::<Opaque>::default(), true, &data[start..])
+                }
+            }
+        }
+        found
+    }
+
+    /// Moves the events of the reader to `found`. `earlier` is the last request that was open before this data.
+    fn collect(&mut self, found: &mut Vec<Found>, (start, end): (usize, usize), earlier: Option<Id>) {
+        for mut event in self.log.events.drain(..) {
+            match &mut event {
+                Event::Asked(asked) => {
+                    self.has_overlap |= earlier.is_some_and(|id| self.open.contains_key(&id));
+                    self.open.insert(asked.id, asked.clone());
+                }
+                Event::Answered(answered) => {
+                    if self.is_joined && self.has_overlap && answered.outcome == Outcome::Executed {
+                        answered.outcome = Outcome::Unknown(Doubt::Overlap);
+                    }
+                    self.open.remove(&answered.id);
+                    self.has_overlap &= !self.open.is_empty();
+                }
+                Event::Whole(..) => {}
+            }
+            found.push(Found { event, start, end });
+        }
+    }
+}
+
+/// Returns the requests in a connection on which the caller and the server send these bytes in turns, which the byte 0xf5 ends.
+/// It exists for the fuzzer.
+pub fn recognise(turns: &[u8]) -> Vec<Request> {
+    let mut conversation = Conversation::new(false);
+    let found = turns
+        .split(|byte| *byte == 0xf5)
+        .enumerate()
+        .flat_map(|(turn, data)| conversation.read(data, turn % 2 == 0));
+    found
+        .filter_map(|found| if let Event::Asked(asked) = found.event { Some(asked.request) } else { None })
+        .collect()
+}

@@ -1,0 +1,193 @@
+//! HTTP/1.0 and 1.1 (RFC 9112). The head of the final response shows the outcome of a request.
+
+use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
+use super::frames::{Line, take};
+use super::{Event, FULL_SEGMENT, Id, Log, Opaque, Reader, Switch, is_among};
+use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hasher};
+
+const READS: &str = "GET HEAD OPTIONS TRACE PROPFIND REPORT SEARCH QUERY";
+/// The largest request whose bytes are kept.
+const LONGEST_COPY: usize = 128 << 10;
+
+#[derive(Debug, Default)]
+struct Http {
+    request: Message,
+    /// The bytes of the request so far, and the digest of its first line and its body. Headers differ even between repetitions.
+    bytes: Vec<u8>,
+    content: DefaultHasher,
+    response: Message,
+    /// The requests without a response, each with its method.
+    waiting: VecDeque<(Id, String)>,
+}
+
+/// The state of the message that is being read.
+#[derive(Debug, Default)]
+struct Message {
+    line: Line,
+    /// Its first line.
+    start: String,
+    part: Part,
+    /// The part that follows the head, as far as the headers have announced it.
+    announced: Option<Part>,
+}
+
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum Part {
+    #[default]
+    Head,
+    /// So many bytes are missing.
+    Body(usize),
+    ChunkSize,
+    /// So many bytes are missing, with the end of the line.
+    Chunk(usize),
+    Trailer,
+    Done,
+}
+
+pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
+    let end = data.iter().position(|byte| *byte == b'\n');
+    let line = String::from_utf8_lossy(&data[..end.unwrap_or(data.len())]);
+    let is_long = end.is_none() && data.len() >= FULL_SEGMENT;
+    let is_begun = line.split_once(" /").is_some_and(|(method, _)| is_method(method));
+    (request_of(line.trim_end()).is_some() || is_long && is_begun).then(|| Box::<Http>::default() as _)
+}
+
+/// `CONNECT` only opens a tunnel.
+fn is_method(word: &str) -> bool {
+    (3..=16).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_uppercase()) && word != "CONNECT"
+}
+
+fn request_of(line: &str) -> Option<Request> {
+    let [method, target, version] = line.split(' ').collect::<Vec<_>>()[..] else { return None };
+    // A request to a proxy has a whole URL, which may have a password.
+    let path = match target.split_once("://").filter(|_| !target.starts_with('/')) {
+        Some((_, rest)) => rest.find('/').map_or("/", |start| &rest[start..]),
+        None => target,
+    };
+
+    let (path, purpose) =
+        (path.split('?').next()?, if is_among(READS, method) { Purpose::Read } else { Purpose::Write });
+    (is_method(method) && version.starts_with("HTTP/1."))
+        .then(|| Request::new(Protocol::Http, method, path, purpose))
+}
+
+/// `is_whole` is whether the caller has sent all of the request.
+fn outcome(status: u16, is_whole: bool) -> Outcome {
+    match status {
+        // The caller is to switch the protocol, to log in, or to send the request again or elsewhere.
+        101 | 307 | 308 | 401 | 407 | 408 | 413 | 417 | 421 | 425 | 426 | 429 | 503 => Outcome::Refused,
+        300.. if !is_whole => Outcome::Refused,
+        502 | 504 => Outcome::Unknown(Doubt::Failure),
+        _ => Outcome::Executed,
+    }
+}
+
+impl Message {
+    /// Reads a line of the head. Returns whether that was its last.
+    fn read_head(&mut self, data: &mut &[u8]) -> Result<bool, Switch> {
+        let Some(line) = self.line.read(data)? else { return Ok(false) };
+        if self.start.is_empty() {
+            self.start = line;
+            return Ok(false);
+        }
+
+        let Some((name, value)) = line.split_once(':') else { return Ok(line.is_empty()) };
+        if name.eq_ignore_ascii_case("transfer-encoding") {
+            self.announced = Some(Part::ChunkSize);
+        } else if name.eq_ignore_ascii_case("content-length") && self.announced.is_none() {
+            let length = value.trim().parse().map_err(|_| Switch::Lost)?;
+            self.announced = Some(if length == 0 { Part::Done } else { Part::Body(length) });
+        }
+        Ok(false)
+    }
+
+    /// Reads as much of the body as there is.
+    fn read_body(&mut self, data: &mut &[u8]) -> Result<(), Switch> {
+        while !data.is_empty() {
+            self.part = match self.part {
+                Part::Head | Part::Done => break,
+                Part::Body(missing) => Some(missing - take(data, missing).len())
+                    .filter(|missing| *missing > 0)
+                    .map_or(Part::Done, Part::Body),
+                Part::Chunk(missing) => Some(missing - take(data, missing).len())
+                    .filter(|missing| *missing > 0)
+                    .map_or(Part::ChunkSize, Part::Chunk),
+                Part::ChunkSize => {
+                    let Some(line) = self.line.read(data)? else { break };
+                    let digits = line.split(';').next().unwrap_or_default().trim();
+                    match usize::from_str_radix(digits, 16).map_err(|_| Switch::Lost)? {
+                        0 => Part::Trailer,
+                        size => Part::Chunk(size.saturating_add(2)),
+                    }
+                }
+                Part::Trailer if self.line.read(data)?.is_some_and(|line| line.is_empty()) => Part::Done,
+                Part::Trailer => Part::Trailer,
+            };
+        }
+        Ok(())
+    }
+}
+
+impl Http {
+    /// Handles the end of the head of a response.
+    fn respond(&mut self, log: &mut Log) -> Result<(), Switch> {
+        let status = self.response.start.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5));
+        let status: u16 = status.and_then(|digits| digits.parse().ok()).ok_or(Switch::Lost)?;
+        // `100 Continue` and its like precede the response.
+        if status < 200 && status != 101 {
+            self.response.part = Part::Done;
+            return Ok(());
+        }
+
+        let (id, method) = self.waiting.pop_front().ok_or(Switch::Lost)?;
+        log.answer(id, outcome(status, self.request.part == Part::Head || !self.waiting.is_empty()));
+        self.response.part = match status {
+            101 => return Err(Switch::To(Box::<Opaque>::default())),
+            _ if method == "HEAD" || [204, 304].contains(&status) => Part::Done,
+            _ => self.response.announced.unwrap_or(Part::Body(usize::MAX)),
+        };
+        Ok(())
+    }
+}
+
+impl Reader for Http {
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        let (before, is_head) = (*data, self.request.part == Part::Head);
+        if !is_head {
+            self.request.read_body(data)?;
+            self.content.write(&before[..before.len() - data.len()]);
+        } else if self.request.read_head(data)? {
+            let request = request_of(&self.request.start).ok_or(Switch::Lost)?;
+            let method = request.verb.clone();
+            self.waiting.push_back((log.ask(request, None), method));
+            self.content.write(self.request.start.as_bytes());
+            self.request.part = self.request.announced.unwrap_or(Part::Done);
+        }
+        if self.bytes.len() <= LONGEST_COPY {
+            self.bytes.extend_from_slice(&before[..before.len() - data.len()]);
+        }
+
+        if self.request.part == Part::Done {
+            let bytes = Some(std::mem::take(&mut self.bytes)).filter(|bytes| bytes.len() <= LONGEST_COPY);
+            log.events.push(Event::Whole(std::mem::take(&mut self.content).finish(), bytes));
+            self.request = Message::default();
+        }
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        if self.response.part == Part::Head && self.response.read_head(data)? {
+            self.respond(log)?;
+        }
+        if !self.response.start.is_empty() && !self.response.start.starts_with("HTTP/1.") {
+            return Err(Switch::Lost);
+        }
+
+        self.response.read_body(data)?;
+        if self.response.part == Part::Done {
+            self.response = Message::default();
+        }
+        Ok(())
+    }
+}

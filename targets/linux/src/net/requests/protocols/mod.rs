@@ -1,0 +1,124 @@
+//! One state machine for each protocol. It reads both directions of a connection, and reports its requests and their outcomes.
+//!
+//! A fault may begin at any time, so each must also work from the first request that it sees on an open connection.
+
+mod amqp;
+mod frames;
+mod http;
+mod mysql;
+mod opaque;
+mod postgres;
+mod redis;
+mod sql;
+mod tls;
+
+pub(super) use opaque::Opaque;
+
+use super::request::{Outcome, Request};
+use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+/// A segment with fewer bytes does not end inside a message, because the sender would have filled it.
+const FULL_SEGMENT: usize = 500;
+
+/// The number of a request on its connection.
+pub(super) type Id = u64;
+
+/// Follows a connection in one protocol. Each call takes at least one byte, and at most one message, from the front of `data`.
+pub(super) trait Reader: Debug + Send {
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch>;
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch>;
+
+    /// Notes whether the last request is being kept from the server. See [`Asked::races`].
+    fn withhold(&mut self, _is_withheld: bool) {}
+
+    /// Returns whether [`detect`] should examine the caller's next data.
+    fn is_guess(&self) -> bool {
+        false
+    }
+}
+
+/// Why a reader cannot go on.
+#[derive(Debug)]
+pub(super) enum Switch {
+    /// The data is not what the protocol allows here.
+    Lost,
+    /// This reader takes over, as after a request for TLS.
+    To(Box<dyn Reader>),
+}
+
+/// What a reader has found.
+#[derive(Debug)]
+pub(super) enum Event {
+    Asked(Asked),
+    /// The last request of HTTP is complete: the digest of its content, and its bytes unless they are too many.
+    Whole(u64, Option<Vec<u8>>),
+    Answered(Answered),
+}
+
+/// A request that the caller has sent.
+#[derive(Debug, Clone)]
+pub(super) struct Asked {
+    pub id: Id,
+    pub request: Request,
+    /// Equal for requests with the same content; `None` if that is not known, or not yet.
+    pub digest: Option<u64>,
+    /// Whether the server may be about to send something else that looks like the reply. Only what it sends before it gets the
+    /// request can be told apart.
+    pub races: bool,
+}
+
+/// The data by which the caller would learn the outcome of a request.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Answered {
+    pub id: Id,
+    pub outcome: Outcome,
+    /// Whether only the reply shows that the request was a read.
+    pub was_read: bool,
+}
+
+/// Collects the events of a connection.
+#[derive(Debug, Default)]
+pub(super) struct Log {
+    pub events: Vec<Event>,
+    last_id: Id,
+}
+
+impl Log {
+    fn ask(&mut self, request: Request, digest: Option<u64>) -> Id {
+        self.ask_racing(request, digest, false)
+    }
+
+    fn ask_racing(&mut self, request: Request, digest: Option<u64>, races: bool) -> Id {
+        self.last_id += 1;
+        self.events.push(Event::Asked(Asked { id: self.last_id, request, digest, races }));
+        self.last_id
+    }
+
+    pub fn answer(&mut self, id: Id, outcome: Outcome) {
+        self.events.push(Event::Answered(Answered { id, outcome, was_read: false }));
+    }
+}
+
+/// Returns the reader for the protocol with which this data of a caller begins.
+pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
+    let detectors = [http::detect, tls::detect, amqp::detect, postgres::detect, mysql::detect, redis::detect];
+    detectors.into_iter().find_map(|detect| detect(data))
+}
+
+/// Returns the reader for a protocol in which the server speaks first, with this data.
+pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
+    mysql::detect_greeting(data)
+}
+
+fn digest(content: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    content.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns whether a list of words, with spaces between them, has this one in any case.
+fn is_among(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
+}

@@ -1,0 +1,226 @@
+//! The protocol of MySQL and MariaDB ("Client/Server Protocol" in their manuals).
+//!
+//! A request is a statement of `COM_QUERY`, or the execution of a prepared one. Its outcome is certain at the end of its last result.
+
+use super::super::request::{Doubt, Outcome, Purpose, Request};
+use super::frames::{Frame, Framing};
+use super::tls::{Inner, Tls};
+use super::{Answered, Event, FULL_SEGMENT, Id, Log, Reader, Switch, digest, sql};
+use sqlparser::dialect::MySqlDialect;
+use std::collections::{BTreeMap, VecDeque};
+
+const QUIT: u8 = 0x01;
+const QUERY: u8 = 0x03;
+const PREPARE: u8 = 0x16;
+const EXECUTE: u8 = 0x17;
+const SEND_LONG_DATA: u8 = 0x18;
+const CLOSE: u8 = 0x19;
+const BULK_EXECUTE: u8 = 0xfa;
+/// The id by which a client of MariaDB means the statement that it has prepared last.
+const LAST_PREPARED: [u8; 4] = [0xff; 4];
+
+/// The capabilities of a caller.
+const COMPRESS: u16 = 0x20;
+const SSL: u16 = 0x800;
+/// The flags in the status of a server.
+const MORE_RESULTS: u16 = 0x08;
+const CURSOR_EXISTS: u16 = 0x40;
+
+/// A packet of this length is continued by the next.
+const LONGEST_PACKET: usize = 0xff_ffff;
+/// How many prepared statements of a connection are remembered.
+const MAX_STATEMENTS: usize = 1_000;
+
+const PACKETS: Framing = Framing {
+    header: 4,
+    length: |header| Some(u32::from_le_bytes([header[0], header[1], header[2], 0]) as usize),
+};
+
+#[derive(Debug, Default)]
+struct MySql {
+    of_caller: Frame,
+    of_server: Frame,
+    /// Whether the caller's next packet is the first of its login.
+    is_greeted: bool,
+    is_compressed: bool,
+    /// Whether the caller sends a file, for `LOAD DATA LOCAL`.
+    is_uploading: bool,
+    statements: BTreeMap<[u8; 4], Request>,
+    waiting: VecDeque<Command>,
+    /// Where the server is in its reply to the first of these; `None` before it has begun.
+    reply: Option<Reply>,
+}
+
+#[derive(Debug)]
+struct Command {
+    /// The sequence number with which its reply begins.
+    sequence: u8,
+    /// Its statements. Without any, the rest of its reply is skipped.
+    asked: Vec<(Id, Purpose)>,
+    /// The statement that it prepares.
+    prepares: Option<Request>,
+}
+
+#[derive(Debug, Default)]
+struct Reply {
+    /// The number of results that have ended, and whether one of them had no rows.
+    results: usize,
+    has_status: bool,
+    /// Whether a result with rows has begun, and whether the EOF after its columns was seen.
+    has_rows: bool,
+    has_columns: bool,
+    is_continued: bool,
+}
+
+pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
+    let [_, _, _, sequence, command, ..] = *data else { return None };
+    let length = (PACKETS.length)(data)? + 4;
+    let is_known = match (sequence, command) {
+        (0, QUERY | PREPARE | EXECUTE | BULK_EXECUTE) => PACKETS.fits(data),
+        (0, CLOSE) => length == 9 && PACKETS.fits(data),
+        // Other commands, such as a ping, and the later steps of a login.
+        (0, QUIT..=0x1f) | (1..=5, _) => length == data.len() && length < FULL_SEGMENT,
+        _ => false,
+    };
+    is_known.then(|| Box::new(MySql { is_greeted: sequence == 1, ..MySql::default() }) as _)
+}
+
+pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {
+    let is_greeting = matches!(data, [_, _, 0, 0, 10, b'0'..=b'9', ..]) && PACKETS.fits(data);
+    is_greeting.then(|| Box::new(MySql { is_greeted: true, ..MySql::default() }) as _)
+}
+
+fn number(bytes: &[u8]) -> u16 {
+    bytes.first_chunk().map_or(0, |two| u16::from_le_bytes(*two))
+}
+
+/// Returns the status in a packet OK, which follows two numbers of variable length.
+fn status(body: &[u8]) -> u16 {
+    let skip = |at: usize| match body.get(at) {
+        Some(0xfc) => at + 3,
+        Some(0xfd) => at + 4,
+        Some(0xfe) => at + 9,
+        _ => at + 1,
+    };
+    number(body.get(skip(skip(1))..).unwrap_or_default())
+}
+
+impl MySql {
+    fn ask(&mut self, packet: &Frame, log: &mut Log) {
+        let Some((command, body)) = packet.body.split_first() else { return };
+        let statements = |text| sql::statements(&MySqlDialect {}, text, packet.length > packet.body.len());
+        let (mut requests, mut prepares) = (Vec::new(), None);
+
+        match (*command, body) {
+            // With query attributes, their number and that of their sets come first, and then their values.
+            (QUERY, [0, 1, text @ ..]) => requests = statements(text),
+            (QUERY, [_, 1, ..]) => requests.push(sql::unreadable()),
+            (QUERY, text) => requests = statements(text),
+            (PREPARE, text) => {
+                prepares = statements(text).into_iter().next();
+                self.statements.extend(prepares.clone().map(|request| (LAST_PREPARED, request)));
+            }
+            (EXECUTE | BULK_EXECUTE, _) => {
+                let known = body.first_chunk().and_then(|id| self.statements.get(id));
+                requests.push(known.cloned().unwrap_or_else(sql::prepared));
+            }
+            (QUIT | SEND_LONG_DATA | CLOSE, _) => return,
+            _ => {}
+        }
+
+        let asked = requests.into_iter().enumerate().map(|(place, request)| {
+            // The file of a LOAD comes later, so equal texts are no repetitions.
+            let (purpose, is_whole) = (request.purpose, request.verb != "LOAD");
+            (log.ask(request, is_whole.then(|| digest((packet.digest(), place)))), purpose)
+        });
+        self.waiting.push_back(Command { sequence: 1, asked: asked.collect(), prepares });
+    }
+
+    /// Reads a packet of the reply to a statement. Returns the outcome if it is the last.
+    fn read_reply(&mut self, packet: &Frame) -> Option<Outcome> {
+        let reply = self.reply.get_or_insert_default();
+        if std::mem::replace(&mut reply.is_continued, packet.length == LONGEST_PACKET) {
+            return None;
+        }
+
+        let status = match (&packet.body[..], reply.has_rows) {
+            // MariaDB reports progress as an error with this number.
+            ([0xff, 0xff, 0xff, ..], _) => return None,
+            ([0xff, ..], _) if reply.results == 0 => return Some(Outcome::Refused),
+            ([0xff, ..], _) => return Some(Outcome::Unknown(Doubt::Failure)),
+            ([0x00, ..], false) => {
+                reply.has_status = true;
+                status(&packet.body)
+            }
+            ([0xfb, ..], false) => {
+                self.is_uploading = true;
+                return None;
+            }
+            (_, false) => {
+                (reply.has_rows, reply.has_columns) = (true, false);
+                return None;
+            }
+
+            // A caller gets either an EOF after the columns and one after the rows, or only an OK after the rows.
+            ([0xfe, _, _, low, high], true) => {
+                let status = number(&[*low, *high]);
+                let is_last = std::mem::replace(&mut reply.has_columns, true) || status & CURSOR_EXISTS != 0;
+                is_last.then_some(status)?
+            }
+            ([0xfe, ..], true) if packet.length < LONGEST_PACKET => status(&packet.body),
+            (_, true) => return None,
+        };
+        (reply.has_rows, reply.results) = (false, reply.results + 1);
+        (status & MORE_RESULTS == 0).then_some(Outcome::Executed)
+    }
+}
+
+impl Reader for MySql {
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        let Some(packet) = self.of_caller.read(data, PACKETS, sql::LONGEST_TEXT)? else { return Ok(()) };
+
+        if std::mem::take(&mut self.is_greeted) {
+            let capabilities = number(&packet.body);
+            self.is_compressed = capabilities & COMPRESS != 0;
+            if capabilities & SSL != 0 && packet.length == 32 {
+                return Err(Switch::To(Box::new(Tls::new(Inner::MySql))));
+            }
+        } else if self.is_uploading {
+            self.is_uploading = packet.length > 0;
+        } else if packet.header[3] == 0 {
+            self.ask(&packet, log);
+        } else if let Some(continued) = self.waiting.back_mut() {
+            continued.sequence = packet.header[3].wrapping_add(1);
+        }
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        let Some(packet) = self.of_server.read(data, PACKETS, 32)? else { return Ok(()) };
+        // Compression begins after the OK of the login.
+        if self.is_compressed && packet.body.first() == Some(&0) {
+            return Err(Switch::Lost);
+        }
+        let is_reply = |command: &&Command| self.reply.is_some() || command.sequence == packet.header[3];
+        let Some(command) = self.waiting.front().filter(is_reply) else { return Ok(()) };
+
+        if command.asked.is_empty() {
+            let prepared = self.waiting.pop_front().and_then(|command| command.prepares);
+            if let (Some(request), [0, a, b, c, d, ..]) = (prepared, &packet.body[..]) {
+                if self.statements.len() >= MAX_STATEMENTS {
+                    self.statements.pop_first();
+                }
+                self.statements.insert([*a, *b, *c, *d], request);
+            }
+            return Ok(());
+        }
+
+        let Some(outcome) = self.read_reply(&packet) else { return Ok(()) };
+        let has_only_rows = self.reply.take().is_some_and(|reply| !reply.has_status);
+        for (id, purpose) in self.waiting.pop_front().into_iter().flat_map(|command| command.asked) {
+            let was_read = purpose == Purpose::Unknown && has_only_rows;
+            log.events.push(Event::Answered(Answered { id, outcome, was_read }));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,30 @@
+//! Protocols that are not understood. A request is what the caller sends after the server has sent something.
+
+use super::super::request::{Doubt, Outcome, Protocol, Request};
+use super::{Id, Log, Reader, Switch};
+
+#[derive(Debug, Default)]
+pub struct Opaque {
+    asking: Option<Id>,
+}
+
+impl Reader for Opaque {
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        *data = &[];
+        self.asking.get_or_insert_with(|| log.ask(Request::opaque(Protocol::Other), None));
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        *data = &[];
+        if let Some(id) = self.asking.take() {
+            log.answer(id, Outcome::Unknown(Doubt::UnknownProtocol));
+        }
+        Ok(())
+    }
+
+    /// The middle of a request has values, which must not be taken for commands.
+    fn is_guess(&self) -> bool {
+        self.asking.is_none()
+    }
+}

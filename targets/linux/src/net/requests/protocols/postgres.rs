@@ -1,0 +1,252 @@
+//! The protocol of PostgreSQL, version 3 ("Frontend/Backend Protocol" in its manual).
+//!
+//! A request is a statement of a Query, or an Execute. Its outcome is certain at the next ReadyForQuery, because an implicit
+//! transaction ends only then. So a login, a Parse, the start of a COPY, notices and rows are no replies.
+
+use super::super::request::{Doubt, Outcome, Purpose, Request};
+use super::frames::{Frame, Framing, take};
+use super::tls::{Inner, Tls};
+use super::{Answered, Event, Id, Log, Reader, Switch, digest, is_among, sql};
+use sqlparser::dialect::PostgreSqlDialect;
+use std::collections::{BTreeMap, VecDeque};
+
+/// How many prepared statements, and how many portals, of a connection are remembered.
+const MAX_NAMES: usize = 1_000;
+/// What stands in place of the version in the messages that precede a login.
+const SSL_REQUEST: u32 = 80_877_103;
+const GSS_REQUEST: u32 = 80_877_104;
+/// The first words of the tags with which the server completes a read.
+const READ_TAGS: &str = "SELECT SHOW FETCH MOVE BEGIN START SET ROLLBACK SAVEPOINT RELEASE DECLARE CLOSE";
+
+const STARTUP: Framing = Framing {
+    header: 8,
+    length: |header| match *header {
+        [0, 0, high, low, 0, 3, 0, _] | [0, 0, high, low, 4, 210, 22, 46..=48] => {
+            usize::from(u16::from_be_bytes([high, low])).checked_sub(8)
+        }
+        _ => None,
+    },
+};
+const OF_CALLER: Framing = Framing { header: 5, length: |header| length(header, b"BCDEFHPQSXcdfp") };
+const OF_SERVER: Framing =
+    Framing { header: 5, length: |header| length(header, b"123ACDEGHIKNRSTVWZcdnstv") };
+
+#[derive(Debug, Default)]
+struct Postgres {
+    phase: Phase,
+    of_caller: Frame,
+    of_server: Frame,
+    /// The prepared statements and the portals by their names, with the digests of their texts and values. An empty one has no request.
+    statements: BTreeMap<Vec<u8>, (Option<Request>, u64)>,
+    portals: BTreeMap<Vec<u8>, (Option<Request>, u64)>,
+    waiting: VecDeque<Waiting>,
+    /// The executions that have completed since the last ReadyForQuery.
+    completed: Vec<(Answered, Purpose)>,
+    /// Whether the server has completed a statement, and whether one has failed, since the last ReadyForQuery.
+    has_progress: bool,
+    has_failed: bool,
+    /// Whether the caller has sent a Flush since its last Sync.
+    has_flushed: bool,
+    is_in_transaction: bool,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Phase {
+    Startup,
+    /// The server answers with one byte whether it encrypts.
+    Negotiation,
+    #[default]
+    Messages,
+}
+
+/// A message of the caller that the server has yet to answer.
+#[derive(Debug)]
+enum Waiting {
+    /// A Query with its statements; without any, also a Sync or a login. The server answers it with ReadyForQuery.
+    Ready(Vec<(Id, Request)>),
+    Execute(Option<(Id, Request)>),
+}
+
+fn length(header: &[u8], kinds: &[u8]) -> Option<usize> {
+    let (kind, length) = header.split_first()?;
+    let length = u32::from_be_bytes(length.try_into().ok()?);
+    (length as usize).checked_sub(4).filter(|length| kinds.contains(kind) && *length < 1 << 30)
+}
+
+pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
+    // A length of 16 MiB or more is taken as a sign of another protocol.
+    let phase = match data {
+        [0, 0, _, _, _, _, _, _, ..] if STARTUP.fits(data) => Phase::Startup,
+        [_, 0, ..] if OF_CALLER.fits(data) => Phase::Messages,
+        _ => return None,
+    };
+    Some(Box::new(Postgres { phase, ..Postgres::default() }))
+}
+
+fn remember<V>(names: &mut BTreeMap<Vec<u8>, V>, name: &[u8], value: V) {
+    if names.len() >= MAX_NAMES {
+        names.pop_first();
+    }
+    names.insert(name.to_vec(), value);
+}
+
+/// Returns whether the tag of a completed statement shows that the server has undone the transaction that it was to commit.
+fn is_undone(request: &Request, tag: &str) -> bool {
+    tag == "ROLLBACK" && (is_among("COMMIT END", &request.verb))
+}
+
+impl Postgres {
+    fn ask(&mut self, message: &Frame, log: &mut Log) {
+        let mut texts = message.body.split(|byte| *byte == 0);
+        let (first, second) = (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
+        let statements = |text: &[u8]| {
+            let is_cut = message.length > message.body.len() && !message.body.ends_with(&[0]);
+            sql::statements(&PostgreSqlDialect {}, text, is_cut && message.body.ends_with(text))
+        };
+        let unknown = || (Some(sql::prepared()), digest(first));
+        let mut ask = |request: Request, content| (log.ask(request.clone(), Some(content)), request);
+
+        match message.header[0] {
+            b'Q' => {
+                // The data of a COPY comes later, so equal texts are no repetitions.
+                let asked =
+                    statements(first).into_iter().enumerate().map(|(place, request)| match &*request.verb {
+                        "COPY" => (log.ask(request.clone(), None), request),
+                        _ => (log.ask(request.clone(), Some(digest((message.digest(), place)))), request),
+                    });
+                self.waiting.push_back(Waiting::Ready(asked.collect()));
+            }
+            b'F' => self.waiting.push_back(Waiting::Ready(vec![ask(sql::unreadable(), message.digest())])),
+            b'P' => {
+                remember(&mut self.statements, first, (statements(second).into_iter().next(), digest(second)))
+            }
+            b'B' => {
+                let (request, text) = self.statements.get(second).cloned().unwrap_or_else(unknown);
+                remember(&mut self.portals, first, (request, digest((text, message.digest()))));
+            }
+            b'E' => {
+                let (request, content) = self.portals.get(first).cloned().unwrap_or_else(unknown);
+                self.waiting.push_back(Waiting::Execute(request.map(|request| ask(request, content))));
+            }
+            b'H' => self.has_flushed = true,
+            b'S' => {
+                self.has_flushed = false;
+                self.waiting.push_back(Waiting::Ready(Vec::new()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles the end of a statement, which has this first word in its tag.
+    fn complete(&mut self, tag: &str) {
+        self.has_progress = true;
+        self.is_in_transaction |= is_among("BEGIN START", tag);
+        self.is_in_transaction &= tag != "COMMIT";
+
+        let (id, request) = match self.waiting.pop_front() {
+            Some(Waiting::Execute(Some(asked))) => asked,
+            Some(Waiting::Ready(statements)) => {
+                if matches!(&statements[..], [(_, request)] if is_undone(request, tag)) {
+                    (self.has_progress, self.has_failed) = (false, true);
+                }
+                return self.waiting.push_front(Waiting::Ready(statements));
+            }
+            _ => return,
+        };
+        let outcome = if is_undone(&request, tag) { Outcome::Refused } else { Outcome::Executed };
+        let was_read = request.purpose == Purpose::Unknown && is_among(READ_TAGS, tag);
+        self.completed.push((Answered { id, outcome, was_read }, request.purpose));
+    }
+
+    /// Handles ReadyForQuery.
+    fn conclude(&mut self, log: &mut Log) {
+        // An error undoes the statements before it, unless one of them was a COMMIT.
+        let outcome = match (std::mem::take(&mut self.has_failed), std::mem::take(&mut self.has_progress)) {
+            (false, _) => Outcome::Executed,
+            (true, false) => Outcome::Refused,
+            (true, true) => Outcome::Unknown(Doubt::Failure),
+        };
+        for (answered, _) in self.completed.drain(..) {
+            let outcome = if answered.outcome == Outcome::Executed { outcome } else { answered.outcome };
+            log.events.push(Event::Answered(Answered { outcome, ..answered }));
+        }
+
+        while let Some(waiting) = self.waiting.pop_front() {
+            match waiting {
+                Waiting::Ready(all) => return all.into_iter().for_each(|(id, _)| log.answer(id, outcome)),
+                Waiting::Execute(skipped) => {
+                    skipped.into_iter().for_each(|(id, _)| log.answer(id, Outcome::Refused))
+                }
+            }
+        }
+    }
+
+    /// Reports the completed executions if the caller waits for them without having sent a Sync.
+    fn flush(&mut self, log: &mut Log) {
+        if !self.has_flushed
+            || self.has_failed
+            || self.waiting.iter().any(|it| matches!(it, Waiting::Ready(_)))
+        {
+            return;
+        }
+        for (answered, purpose) in self.completed.drain(..) {
+            let is_settled =
+                purpose == Purpose::Read || self.is_in_transaction || answered.outcome != Outcome::Executed;
+            let outcome = if is_settled { answered.outcome } else { Outcome::Unknown(Doubt::Uncommitted) };
+            log.events.push(Event::Answered(Answered { outcome, ..answered }));
+        }
+    }
+}
+
+impl Reader for Postgres {
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        if self.phase == Phase::Messages {
+            if let Some(message) = self.of_caller.read(data, OF_CALLER, sql::LONGEST_TEXT)? {
+                self.ask(&message, log);
+            }
+            return Ok(());
+        }
+
+        let Some(message) = self.of_caller.read(data, STARTUP, 0)? else { return Ok(()) };
+        if [SSL_REQUEST, GSS_REQUEST].iter().any(|code| message.header.ends_with(&code.to_be_bytes())) {
+            self.phase = Phase::Negotiation;
+        } else {
+            self.phase = Phase::Messages;
+            self.waiting.push_back(Waiting::Ready(Vec::new()));
+        }
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        if self.phase == Phase::Negotiation {
+            self.phase = Phase::Startup;
+            return match take(data, 1) {
+                b"N" => Ok(()),
+                b"S" => Err(Switch::To(Box::new(Tls::new(Inner::Postgres)))),
+                _ => Err(Switch::Lost),
+            };
+        }
+
+        let Some(message) = self.of_server.read(data, OF_SERVER, 32)? else { return Ok(()) };
+        match message.header[0] {
+            b'C' => {
+                let tag = message.body.split(|byte| b" \0".contains(byte)).next().unwrap_or_default();
+                self.complete(&String::from_utf8_lossy(tag));
+            }
+            // An empty statement, and one that has reached its limit of rows.
+            b'I' | b's' => self.complete(""),
+            b'E' => self.has_failed = true,
+            // During a COPY, the server ignores the Sync that has followed its Execute.
+            b'G' if matches!(self.waiting.front(), Some(Waiting::Execute(_))) => self.waiting.truncate(1),
+            b'Z' => {
+                self.is_in_transaction = message.body != b"I";
+                self.conclude(log);
+            }
+            _ => {}
+        }
+        if data.is_empty() {
+            self.flush(log);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,223 @@
+//! Names the statements in a text of SQL, with nothing from their values or comments.
+
+use super::super::request::{Protocol, Purpose, Request};
+use super::is_among;
+use sqlparser::dialect::Dialect;
+use sqlparser::tokenizer::{Token, Tokenizer, Word};
+
+/// How many bytes of a text are read.
+pub(super) const LONGEST_TEXT: usize = 256 << 10;
+
+const READS: &str = "ABORT BEGIN CLOSE DECLARE DESC DESCRIBE EXPLAIN FETCH LISTEN LOCK MOVE RELEASE RESET ROLLBACK \
+                     SAVEPOINT SELECT SET SHOW START TABLE UNLISTEN UNLOCK VALUES WITH";
+const WRITES: &str = "ALTER ANALYZE CALL CHECKPOINT CLUSTER COMMENT COMMIT COPY CREATE DELETE DO DROP END FLUSH GRANT \
+                      IMPORT INSERT KILL LOAD MERGE NOTIFY OPTIMIZE PREPARE REASSIGN REFRESH REINDEX RENAME REPLACE REVOKE \
+                      TRUNCATE UPDATE UPSERT VACUUM XA";
+const OF_SESSIONS: &str = "DEALLOCATE DISCARD USE";
+/// What drivers set as part of their login.
+const LOGIN_SETTINGS: &str = "NAMES AUTOCOMMIT CHARACTER application_name client_encoding extra_float_digits";
+/// The words that may stand before the name of a table.
+const MODIFIERS: &str = "ONLY IGNORE LOW_PRIORITY TABLE LATERAL OUTFILE DUMPFILE TEMP TEMPORARY UNLOGGED";
+
+/// Returns the request for a statement whose text is not known, because it was prepared before the fault began.
+pub(super) fn prepared() -> Request {
+    Request::new(Protocol::Sql, "EXECUTE", "", Purpose::Unknown)
+}
+
+/// Returns the request for a statement that cannot be read.
+pub(super) fn unreadable() -> Request {
+    Request::new(Protocol::Sql, "QUERY", "", Purpose::Unknown)
+}
+
+/// Returns a request for each statement. `is_cut` is whether the text goes on.
+pub(super) fn statements(dialect: &dyn Dialect, text: &[u8], is_cut: bool) -> Vec<Request> {
+    let (text, mut spans) = (String::from_utf8_lossy(text), Vec::new());
+    let is_read = Tokenizer::new(dialect, &text)
+        .with_unescape(false)
+        .tokenize_with_location_into_buf(&mut spans)
+        .is_ok();
+    let tokens = spans.into_iter().map(|it| it.token).filter(|it| !matches!(it, Token::Whitespace(_)));
+    let tokens = Vec::from_iter(tokens);
+
+    let (mut requests, mut rest, mut is_ambiguous) = (Vec::new(), &tokens[..], false);
+    while !rest.is_empty() {
+        let (statement, later) = rest.split_at(end_of_statement(rest));
+        let trusted =
+            if is_ambiguous { 0 } else { statement.iter().take_while(|it| !depends_on_mode(it)).count() };
+        is_ambiguous |= trusted < statement.len();
+
+        requests.extend((!statement.is_empty()).then(|| request(statement, &statement[..trusted])));
+        rest = later.get(1..).unwrap_or_default();
+    }
+
+    // What was not read may be a write.
+    if is_cut || !is_read {
+        match requests.last_mut() {
+            Some(last) if last.purpose == Purpose::Write => {}
+            Some(last) => last.purpose = Purpose::Unknown,
+            None => requests.push(unreadable()),
+        }
+    }
+    requests
+}
+
+/// Returns whether the end of a string depends on a setting for backslashes, or on a character set. Later words may be values.
+fn depends_on_mode(token: &Token) -> bool {
+    let (Token::SingleQuotedString(text)
+    | Token::DoubleQuotedString(text)
+    | Token::NationalStringLiteral(text)) = token
+    else {
+        return false;
+    };
+    text.ends_with('\\') || text.contains("\\'") || text.contains("\\\"")
+}
+
+fn keyword(token: &Token) -> &str {
+    match token {
+        Token::Word(Word { value, quote_style: None, .. }) => value,
+        _ => "",
+    }
+}
+
+fn is(token: Option<&Token>, words: &str) -> bool {
+    token.is_some_and(|token| is_among(words, keyword(token)))
+}
+
+/// Returns the places of the tokens that are not in parentheses.
+fn outermost(tokens: &[Token]) -> impl Iterator<Item = usize> {
+    let mut depth = 0_usize;
+    (0..tokens.len()).filter(move |place| {
+        depth += usize::from(tokens[*place] == Token::LParen);
+        depth = depth.saturating_sub(usize::from(tokens[*place] == Token::RParen));
+        depth == 0
+    })
+}
+
+/// Returns the number of tokens in the first statement. The statements in the body of a routine are part of it.
+fn end_of_statement(tokens: &[Token]) -> usize {
+    let end = outermost(tokens).find(|place| tokens[*place] == Token::SemiColon).unwrap_or(tokens.len());
+    let has_body = is(tokens.first(), "CREATE") && tokens[..end].iter().any(|token| is(Some(token), "BEGIN"));
+    if has_body || is(tokens.first(), "BEGIN") && is(tokens.get(1), "NOT") { tokens.len() } else { end }
+}
+
+/// `trusted` is the beginning of the statement that certainly has no values among its words.
+fn request(statement: &[Token], trusted: &[Token]) -> Request {
+    let verb = statement.iter().find(|token| **token != Token::LParen).map_or("", keyword);
+    let first = |words| is_among(words, verb);
+    let has = |words| outermost(statement).any(|place| is(statement.get(place), words));
+    // In `FOR UPDATE` and `FOR NO KEY UPDATE`, the word only locks.
+    let changes =
+        |pair: &[Token]| is(pair.get(1), "INSERT UPDATE DELETE MERGE") && !is(pair.first(), "FOR KEY");
+
+    let purpose = match statement {
+        [_, Token::Number(..)] if first("SELECT") => Purpose::Session,
+        _ if first(OF_SESSIONS) || first("SET") && is(statement.get(1), LOGIN_SETTINGS) => Purpose::Session,
+        _ if first("PREPARE") && !is(statement.get(1), "TRANSACTION") => Purpose::Session,
+        _ if first("WITH EXPLAIN SET") && statement.windows(2).any(changes) => Purpose::Write,
+        _ if first("SELECT") && has("INTO") || first("BEGIN") && is(statement.get(1), "NOT") => {
+            Purpose::Write
+        }
+        _ if first("COPY") && has("STDOUT") || first(READS) => Purpose::Read,
+        _ if first(WRITES) => Purpose::Write,
+        _ if first("EXECUTE") => return prepared(),
+        _ => return unreadable(),
+    };
+    Request::new(Protocol::Sql, verb, &table(trusted), purpose)
+}
+
+/// Returns the name of the first table, with its schema.
+fn table(tokens: &[Token]) -> String {
+    let leads = |place: &usize| match *place {
+        0 => is(tokens.first(), "UPDATE COPY TRUNCATE"),
+        place => is(tokens.get(place), "INTO FROM") && !is(tokens.get(place - 1), "DISTINCT"),
+    };
+    let after = outermost(tokens).find(leads).map_or(&[][..], |place| &tokens[place + 1..]);
+
+    let mut parts = Vec::new();
+    let mut rest = after.iter().skip_while(|token| is(Some(token), MODIFIERS));
+    while let Some(Token::Word(word)) = rest.next() {
+        parts.push(&*word.value);
+        if rest.next() != Some(&Token::Period) {
+            break;
+        }
+    }
+    parts.join(".")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::Rng;
+    use sqlparser::dialect::{MySqlDialect, PostgreSqlDialect};
+
+    fn named(dialect: &dyn Dialect, text: &str) -> String {
+        let mark = |it: &Request| match it.purpose {
+            Purpose::Session => format!("({it})"),
+            Purpose::Read => it.to_string(),
+            Purpose::Write => format!("{it}!"),
+            Purpose::Unknown => format!("{it}?"),
+        };
+        Vec::from_iter(statements(dialect, text.as_bytes(), false).iter().map(mark)).join(", ")
+    }
+
+    #[test]
+    fn statements_of_postgres_are_named_through_comments_and_quotes() {
+        for (text, expected) in [
+            ("begin; insert into t(a) values ('x; drop from secret');COMMIT", "BEGIN, INSERT t!, COMMIT!"),
+            ("-- name: Pay :exec; from secret\nINSERT INTO pay VALUES (1)", "INSERT pay!"),
+            ("/* a /* b */ ; delete from secret */ UPDATE ONLY s.\"T 1\" SET a = 1", "UPDATE s.T 1!"),
+            (r"SELECT E'it\'s; delete from secret' FROM t", "SELECT t"),
+            ("SELECT $x$ $$; delete from secret $x$, $$;$$ FROM t FOR UPDATE", "SELECT t"),
+            ("SELECT extract(year FROM d), a IS DISTINCT FROM true FROM t", "SELECT t"),
+            ("WITH d AS (DELETE FROM a RETURNING *) INSERT INTO b TABLE d", "WITH b!"),
+            ("WITH d AS (SELECT 1 FROM a FOR UPDATE) TABLE d; (SELECT 2) UNION (SELECT 3)", "WITH, SELECT"),
+            ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; SELECT 2; END", "CREATE!"),
+            ("COPY t FROM STDIN; COPY t TO STDOUT; TRUNCATE TABLE t", "COPY t!, COPY t, TRUNCATE t!"),
+            ("PREPARE p AS DELETE FROM t; EXECUTE p; SELECT 1", "(PREPARE t), EXECUTE?, (SELECT)"),
+            ("SELECT 'open; delete from secret", "SELECT?"),
+            ("secret; ;", "QUERY?"),
+            ("-- ping", ""),
+        ] {
+            assert_eq!(named(&PostgreSqlDialect {}, text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn statements_of_mysql_are_named_through_comments_and_quotes() {
+        for (text, expected) in [
+            (
+                "# it's; from secret\nINSERT IGNORE INTO `a;b` VALUES (\"x; delete from secret\")",
+                "INSERT a;b!",
+            ),
+            (r"UPDATE t SET a = 'it\'s; delete from secret'; COMMIT", "UPDATE t!, COMMIT!"),
+            ("SET NAMES utf8mb4; SET AUTOCOMMIT = 0; SET @a = 1", "(SET), (SET), SET"),
+            ("SELECT a FROM t INTO OUTFILE 'secret'", "SELECT t!"),
+        ] {
+            assert_eq!(named(&MySqlDialect {}, text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn no_word_of_a_value_is_named_whatever_the_server_does_with_backslashes() {
+        let pieces =
+            ["'", "\\", "\"", ";", " from secret ", " secret ", "$$", "--", "/*", "*/", "\n", "#", "é", "`"];
+        let mut rng = Rng::new(1);
+        for _ in 0..tiers::scaled(2_000, 200_000) {
+            let escapes = rng.coin(0.5);
+            let mut value = || {
+                let text = String::from_iter((0..rng.below(7)).map(|_| *rng.pick(&pieces).unwrap()));
+                if escapes {
+                    text.replace('\\', "\\\\").replace('\'', "\\'")
+                } else {
+                    text.replace('\'', "''")
+                }
+            };
+            let text =
+                format!("SELECT '{}', '{}' FROM t; INSERT INTO u VALUES ('{}')", value(), value(), value());
+
+            for dialect in [&PostgreSqlDialect {} as &dyn Dialect, &MySqlDialect {}] {
+                assert!(!named(dialect, &text).to_lowercase().contains("secret"), "{text}");
+            }
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! TLS 1.2 and 1.3 (RFC 5246, RFC 8446), of which only the hellos and the lengths of records can be read.
+//!
+//! After the handshake, a request is what the caller sends after the server has sent something. That is certain only for HTTP/1.1.
+
+use super::super::request::{Doubt, Outcome, Protocol, Request};
+use super::frames::{Frame, Framing, take_short};
+use super::{Id, Log, Reader, Switch};
+
+const HANDSHAKE: u8 = 22;
+const APPLICATION_DATA: u8 = 23;
+const CLIENT_HELLO: u8 = 1;
+const SERVER_HELLO: u8 = 2;
+/// The extensions that name the protocol inside, and the version 1.3.
+const ALPN: u16 = 16;
+const SUPPORTED_VERSIONS: u16 = 43;
+
+/// TLS 1.3 disguises all records as application data, and makes them so much longer.
+const OVERHEAD: usize = 17;
+/// The lengths of an alert, of a KeyUpdate, and of Finished with SHA-256 and SHA-384, in TLS 1.3.
+const ALERT: usize = 2 + OVERHEAD;
+const KEY_UPDATE: usize = 5 + OVERHEAD;
+const FINISHED: [usize; 2] = [36 + OVERHEAD, 52 + OVERHEAD];
+/// The session tickets of a connection differ in length by at most one block of their cipher.
+const TICKET_TOLERANCE: usize = 16;
+const CONTINUE: &str = "HTTP/1.1 100 Continue\r\n\r\n";
+/// PostgreSQL ends a login with its settings, which are longer than any challenge. It takes at most so many round trips.
+const LONGEST_CHALLENGE: usize = 200;
+const LONGEST_LOGIN: u8 = 3;
+
+const RECORDS: Framing = Framing {
+    header: 5,
+    length: |header| match *header {
+        [20..=23, 3, 0..=4, high @ 0..=0x48, low] => Some(usize::from(u16::from_be_bytes([high, low]))),
+        _ => None,
+    },
+};
+
+/// The protocol inside.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Inner {
+    #[default]
+    Unknown,
+    Http,
+    Postgres,
+    MySql,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Tls {
+    of_caller: Frame,
+    of_server: Frame,
+    inner: Inner,
+    /// By how much a record is longer than its content; `None` if that is unknown or varies.
+    overhead: Option<usize>,
+    /// How many encrypted records of its handshake the caller has sent, until it has ended. Only TLS 1.3 has such.
+    handshake: Option<u8>,
+    /// The lengths of the session tickets, until the first reply. Only TLS 1.3 disguises them.
+    tickets: Option<Vec<usize>>,
+    is_withheld: bool,
+    /// How many more round trips may belong to a login, and whether the caller has begun one of them.
+    logins: u8,
+    is_logging_in: bool,
+    asking: Option<Id>,
+}
+
+pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
+    (data.len() > 5 && RECORDS.fits(data)).then(|| Box::<Tls>::default() as _)
+}
+
+fn take_number(data: &mut &[u8]) -> Option<u16> {
+    Some(u16::from_be_bytes(data.split_off(..2)?.try_into().ok()?))
+}
+
+fn take_long<'d>(data: &mut &'d [u8]) -> Option<&'d [u8]> {
+    let length = take_number(data)?;
+    data.split_off(..usize::from(length))
+}
+
+/// The readable part of a ClientHello or a ServerHello.
+struct Hello<'h> {
+    /// The cipher suite that the server has chosen.
+    suite: u16,
+    extensions: &'h [u8],
+}
+
+impl<'h> Hello<'h> {
+    fn of(record: &'h Frame, kind: u8) -> Option<Hello<'h>> {
+        // The kind, the length, the version and the random bytes come first.
+        let mut rest =
+            record.body.get(38..).filter(|_| record.header[0] == HANDSHAKE && record.body[0] == kind)?;
+        take_short(&mut rest)?;
+        let suite = if kind == CLIENT_HELLO {
+            take_long(&mut rest).and(take_short(&mut rest)).map(|_| 0)?
+        } else {
+            take_number(&mut rest).filter(|_| rest.split_off_first().is_some())?
+        };
+        Some(Hello { suite, extensions: take_long(&mut rest).unwrap_or_default() })
+    }
+
+    fn extension(&self, wanted: u16) -> Option<&'h [u8]> {
+        let mut rest = self.extensions;
+        std::iter::from_fn(|| Some((take_number(&mut rest)?, take_long(&mut rest)?)))
+            .find_map(|(kind, content)| (kind == wanted).then_some(content))
+    }
+
+    /// Returns the protocol inside if the hello leaves only one.
+    fn inner(&self) -> Option<Inner> {
+        match self.extension(ALPN)?.get(2..)? {
+            b"\x08http/1.1" => Some(Inner::Http),
+            b"\x0apostgresql" => Some(Inner::Postgres),
+            _ => None,
+        }
+    }
+}
+
+/// Returns whether one of the records with which this data begins is as long as a Finished.
+fn has_finished(mut data: &[u8]) -> bool {
+    let mut lengths = std::iter::from_fn(|| {
+        let length = (RECORDS.length)(data.split_off(..5)?)?;
+        data.split_off(..length).map(|_| length)
+    });
+    lengths.any(|length| FINISHED.contains(&length))
+}
+
+impl Tls {
+    /// Returns the reader for a connection that begins to encrypt this protocol.
+    pub fn new(inner: Inner) -> Tls {
+        let logins = match inner {
+            Inner::Postgres => LONGEST_LOGIN,
+            Inner::MySql => 1,
+            Inner::Unknown | Inner::Http => 0,
+        };
+        Tls { inner, logins, ..Tls::default() }
+    }
+
+    fn read_server_hello(&mut self, hello: &Hello<'_>) {
+        if hello.extension(SUPPORTED_VERSIONS).is_some() {
+            (self.overhead, self.handshake, self.tickets) = (Some(OVERHEAD), Some(0), Some(Vec::new()));
+            return;
+        }
+        self.overhead = match hello.suite {
+            // AES-GCM has a nonce and a tag, and ChaCha20 only a tag.
+            0x009c..=0x009f | 0xc02b | 0xc02c | 0xc02f | 0xc030 => Some(24),
+            0xcca8..=0xccaa => Some(16),
+            _ => None,
+        };
+        if hello.inner() == Some(Inner::Http) {
+            self.inner = Inner::Http;
+        }
+    }
+
+    /// Returns whether an encrypted record of the caller belongs to its handshake. `later` follows it in its segment.
+    fn is_handshake(&mut self, length: usize, later: &[u8]) -> bool {
+        let Some(earlier) = self.handshake.take() else { return false };
+        if FINISHED.contains(&length) {
+            return true;
+        }
+        // A certificate and its signature precede Finished, each in its own record or all in one.
+        let is_handshake = earlier == 0 || earlier == 1 && has_finished(later);
+        self.handshake = is_handshake.then_some(earlier + 1);
+        if !is_handshake && self.inner == Inner::Http {
+            self.inner = Inner::Unknown;
+        }
+        is_handshake
+    }
+
+    /// Returns whether a record has so little that it is neither a request nor a reply.
+    fn is_trivial(&self, length: usize, is_of_server: bool) -> bool {
+        let is_continue =
+            is_of_server && self.overhead.is_some_and(|overhead| length == CONTINUE.len() + overhead);
+        // A ping and the end of a session are as long as a KeyUpdate in PostgreSQL and MySQL.
+        match self.inner {
+            Inner::Http => length == ALERT || length == KEY_UPDATE || is_continue,
+            Inner::Postgres | Inner::MySql => {
+                length == ALERT || self.overhead.is_some_and(|it| length == it + 5)
+            }
+            Inner::Unknown => length == ALERT || is_continue,
+        }
+    }
+
+    /// Returns the outcome that a record of this length shows.
+    fn outcome(&mut self, length: usize) -> Outcome {
+        let may_be_ticket = self.tickets.take().is_some_and(|tickets| match tickets[..] {
+            [] => true,
+            [only] => only.abs_diff(length) <= TICKET_TOLERANCE,
+            _ => false,
+        });
+        match self.inner {
+            Inner::Http if may_be_ticket => Outcome::Unknown(Doubt::Ticket),
+            Inner::Http if self.overhead.is_some() => Outcome::Executed,
+            _ => Outcome::Unknown(Doubt::Encrypted),
+        }
+    }
+}
+
+impl Reader for Tls {
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        let kept = if self.overhead.is_none() { 16 << 10 } else { 0 };
+        let Some(record) = self.of_caller.read(data, RECORDS, kept)? else { return Ok(()) };
+        if let Some(inner) = Hello::of(&record, CLIENT_HELLO).and_then(|hello| hello.inner()) {
+            *self = Tls::new(inner);
+        }
+        if record.header[0] != APPLICATION_DATA
+            || self.is_handshake(record.length, data)
+            || self.is_trivial(record.length, false)
+        {
+            return Ok(());
+        }
+
+        if self.logins > 0 {
+            self.is_logging_in = true;
+        } else if self.asking.is_none() {
+            let races = self.tickets.as_ref().is_some_and(|tickets| tickets.len() < 2);
+            self.asking = Some(log.ask_racing(Request::opaque(Protocol::Tls), None, races));
+        }
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        let kept = if self.overhead.is_none() { 16 << 10 } else { 0 };
+        let Some(record) = self.of_server.read(data, RECORDS, kept)? else { return Ok(()) };
+        if let Some(hello) = Hello::of(&record, SERVER_HELLO) {
+            self.read_server_hello(&hello);
+        }
+        if record.header[0] != APPLICATION_DATA
+            || self.handshake == Some(0)
+            || self.is_trivial(record.length, true)
+        {
+            return Ok(());
+        }
+
+        if self.logins > 0 {
+            let is_last = self.inner == Inner::Postgres && record.length > LONGEST_CHALLENGE;
+            if std::mem::take(&mut self.is_logging_in) {
+                (self.logins, self.tickets) = (if is_last { 0 } else { self.logins - 1 }, None);
+            }
+        } else if let Some(id) = self.asking.take_if(|_| !self.is_withheld) {
+            log.answer(id, self.outcome(record.length));
+        } else if let Some(tickets) = self.tickets.as_mut().filter(|tickets| tickets.len() < 2) {
+            tickets.push(record.length);
+        }
+        Ok(())
+    }
+
+    fn withhold(&mut self, is_withheld: bool) {
+        self.is_withheld = is_withheld;
+    }
+}

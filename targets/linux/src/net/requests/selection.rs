@@ -1,0 +1,52 @@
+//! Chooses which of the requests that fit a rule are hit.
+
+use super::request::Request;
+use super::rule::Rule;
+use history::Rng;
+use std::collections::BTreeMap;
+
+/// How many kinds of requests are told apart. All further ones count as one.
+const MAX_KINDS: usize = 100;
+
+#[derive(Debug, Default)]
+pub(super) struct Selection {
+    /// The numbers of requests that have counted, and that were chosen.
+    pub counted: u32,
+    chosen: u32,
+    /// How many requests of each kind have been candidates for the share, by their port and their words.
+    kinds: BTreeMap<(u16, String), u32>,
+}
+
+impl Selection {
+    /// Counts a request to this port, and returns whether it is hit.
+    pub fn chooses(&mut self, rule: &Rule, request: &Request, port: u16, rng: &mut Rng) -> bool {
+        self.counted = self.counted.saturating_add(1);
+        let is_due = self.counted >= rule.nth && self.chosen < rule.times;
+        let is_chosen = is_due && (rule.share.0 >= 1000 || rng.coin(self.probability(rule, request, port)));
+        self.chosen += u32::from(is_chosen);
+        is_chosen
+    }
+
+    /// Leaves the turns of so many chosen requests, which could not be hit, to the next ones.
+    pub fn give_back(&mut self, count: usize) {
+        self.chosen = self.chosen.saturating_sub(count as u32);
+    }
+
+    /// Returns whether the choice still depends on how many requests came before.
+    pub fn is_counting(&self, rule: &Rule) -> bool {
+        self.counted < rule.nth
+    }
+
+    /// Returns how likely a request is among the share. Each kind gets about as many hits, since the rare ones often matter most.
+    fn probability(&mut self, rule: &Rule, request: &Request, port: u16) -> f64 {
+        let is_fixed = |part: &&str| !part.contains(|letter: char| letter.is_ascii_digit());
+        let subject = request.subject.split('/').filter(is_fixed).take(2);
+        let kind = (port, subject.fold(request.verb.clone(), |kind, part| kind + "/" + part));
+        let is_known = self.kinds.len() < MAX_KINDS || self.kinds.contains_key(&kind);
+        let kind = if is_known { kind } else { Default::default() };
+
+        let own = *self.kinds.entry(kind).and_modify(|count| *count += 1).or_insert(1);
+        let mean = f64::from(self.kinds.values().sum::<u32>()) / self.kinds.len() as f64;
+        (f64::from(rule.share.0) / 1000.0 * mean / f64::from(own)).min(1.0)
+    }
+}
