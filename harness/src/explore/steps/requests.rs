@@ -123,9 +123,11 @@ fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
     let content = |it: &Listed| {
         let transaction = transactions.entry((it.caller, it.caller_port, it.server, it.port)).or_default();
         transaction.push(it.same_as);
-        match ENDS.contains(&&*it.request.verb) {
-            true => std::mem::take(transaction).into_iter().collect(),
-            false => Some(vec![it.same_as?]),
+        match &*it.request.verb {
+            verb if ENDS.contains(&verb) => std::mem::take(transaction).into_iter().collect(),
+            // A statement that was prepared earlier may be a COMMIT.
+            "EXECUTE" => transaction.iter().rev().take(2).copied().collect(),
+            _ => Some(vec![it.same_as?]),
         }
     };
     listed.iter().map(content).collect()

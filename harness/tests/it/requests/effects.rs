@@ -38,7 +38,20 @@ start = ["redis-server", "--bind", "{{ ip }}", "--requirepass", "secret", "--sav
 ports = { client = 6379 }
 "#;
 
-const RABBITMQ: &str = r#"use = "rabbitmq""#;
+const RABBITMQ: &str = r#"
+start = ["/usr/lib/rabbitmq/bin/rabbitmq-server"]
+files."rabbitmq.conf" = "loopback_users = none"
+ports = { client = 5672 }
+
+[process.env]
+HOME = "{{ dir }}"
+RABBITMQ_NODENAME = "rabbit@localhost"
+RABBITMQ_MNESIA_BASE = "{{ data }}"
+RABBITMQ_LOG_BASE = "{{ dir }}"
+RABBITMQ_CONFIG_FILE = "{{ dir }}/rabbitmq.conf"
+RABBITMQ_ENABLED_PLUGINS_FILE = "{{ dir }}/plugins"
+RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS = "+sbwt none +sbwtdcpu none +sbwtdio none"
+"#;
 
 const LEDGER: &str = r#"
 start = ["python3", "secure_ledger.py", "ledger", "{{ ip }}", ""]
@@ -61,9 +74,8 @@ impl Bank {
     /// Returns a directory with a certificate and `db.toml`, in which the role `db` has this process.
     fn with_server(roles: &str, process: &str) -> Bank {
         let bank = Bank::new();
-        let name = if process == RABBITMQ { "" } else { "name = \"db\"" };
         let definition = format!(
-            "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 150\n[[process]]\n{name}\nrole = \"db\"\n{process}"
+            "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 150\n[[process]]\nname = \"db\"\nrole = \"db\"\n{process}"
         );
         fs::write(bank.0.path().join("db.toml"), definition).expect("the directory is ours");
 
@@ -137,6 +149,23 @@ fn steps_finds_a_wrong_retry_inside_tls() {
 
     let ended = bank.expect(1, &mut command, "data in TLS (2)  lose-reply  BREAKS: nothing is charged twice");
     assert!(ended.out.contains("2 requests between nodes; 2 runs"), "{}", ended.transcript());
+}
+
+#[test]
+#[ignore = "real: needs Python, openssl and namespaces"]
+fn the_simulator_loses_a_response_inside_tls_and_not_a_ticket() {
+    let client = "[client]\nrole = \"front\"\ndriver = \"http\"\npay = { request = \"POST /{{ id }}\" }\n\
+                  [workloads.payments]\noperations.pay = { id = \"unique\" }\n";
+    let bank = Bank::with_server("db = 1, front = 1", &format!("{LEDGER}{FRONT}{client}"));
+    let line = "test db.toml --on sim --seed 1 --time-limit 4s --rate 3 --concurrency 1 --nemesis-interval 1s --nemesis";
+
+    // The first request of a payment is a GET, and the second is the charge.
+    bank.expect(
+        0,
+        &mut bank.command(&format!("{line} request:lose-reply:front/db:nth=1")),
+        "VALID under request",
+    );
+    bank.expect(1, &mut bank.command(&format!("{line} request:lose-reply:front/db:nth=2")), "charged again");
 }
 
 #[test]

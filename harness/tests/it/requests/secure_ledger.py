@@ -10,14 +10,14 @@ role, own, ledger = sys.argv[1:]
 charged: set[str] = set()
 
 
-def pay() -> bool:
+def pay(path: str) -> bool:
     context = ssl.create_default_context(cafile="cert.pem")
     context.check_hostname = False
     context.set_alpn_protocols(["http/1.1"])
     connection = http.client.HTTPSConnection(ledger, 7443, context=context)
     try:
         for method in ["GET", "POST"]:
-            connection.request(method, "/1")
+            connection.request(method, path)
             connection.getresponse().read()
     except OSError:
         return False
@@ -37,7 +37,7 @@ class Handler(BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if role == "front":
             # The bug: a charge is repeated without a key.
-            return self.answer(pay() or pay())
+            return self.answer(pay(self.path) or pay(self.path))
         print("charged", "again" if self.path in charged else "once", flush=True)
         charged.add(self.path)
         return self.answer(True)

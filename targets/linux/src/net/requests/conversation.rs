@@ -74,7 +74,7 @@ impl Conversation {
             let Err(switch) = read else { continue };
             // Data of the server that is not understood may be a reply. That of the caller is a request of another kind.
             let outcome =
-                if is_of_caller { Outcome::Unanswered } else { Outcome::Unknown(Doubt::UnknownProtocol) };
+                if is_of_caller { Outcome::Untracked } else { Outcome::Unknown(Doubt::UnknownProtocol) };
             self.open.keys().for_each(|id| self.log.answer(*id, outcome));
             self.collect(&mut found, (start, data.len()), None);
             match switch {

@@ -60,6 +60,8 @@ pub enum Outcome {
     Refused,
     /// The protocol has no reply to this request.
     Unanswered,
+    /// Its reply, if it gets one, will not be recognised.
+    Untracked,
 }
 
 /// Why a fault may not have had its promised effect.

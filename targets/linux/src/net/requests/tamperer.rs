@@ -367,6 +367,7 @@ impl Tamperer {
             _ if answered.was_read && self.rule.filter.only_writes => {}
             Outcome::Unknown(doubt) if !is_delay => return Some(Hit { doubt: Some(doubt), ..hit }),
             Outcome::Executed | Outcome::Unknown(_) => return Some(hit),
+            Outcome::Untracked => {}
             outcome => self.hits.push(Hit { spared: Some(outcome), ..hit }),
         }
         self.selection.give_back(1);

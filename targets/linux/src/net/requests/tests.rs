@@ -180,6 +180,17 @@ fn a_statement_that_postgres_has_not_committed_is_doubtful() {
     loses_last_on_both(&writes(), &pg_login(), &turns, "EXECUTE (Uncommitted)");
 }
 
+#[test]
+fn a_batch_for_postgres_loses_its_reply_only_after_its_commit() {
+    let batch = [
+        caller(&[&pg_execute("s"), &pg_execute("s")]),
+        server(&[&pg(b'C', "INSERT 0 1\0")]),
+        caller(&[&pg(b'S', "")]),
+        pg_done("INSERT 0 1"),
+    ];
+    loses_last(writes(), 2, &[&pg_login()[..], &pg_prepared()[..2], &batch].concat(), "INSERT t");
+}
+
 fn my(sequence: u8, body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_le_bytes()[..3], &[sequence], body].concat()
 }
@@ -363,6 +374,8 @@ fn what_tls_or_an_unknown_protocol_hides_is_doubtful() {
     loses_last(lose.clone(), 1, &exchange, "data in TLS (Encrypted)");
 
     loses_last(lose.clone(), 2, &[caller(&[b"{}\n"]), server(&[b"{}\n"])], "data (UnknownProtocol)");
+    let like_mysql = [caller(&[&my(0, b"\x03\x01\x02")]), server(&[&my(0, b"\0")])];
+    loses_last(lose.clone(), 1, &like_mysql, "data (UnknownProtocol)");
     loses_last(lose, 2, &[caller(&[b"PUT a\r\n"]), server(&[b"OK\r\n"])], "PUT (UnknownProtocol)");
 }
 

@@ -161,7 +161,7 @@ impl Reader for Amqp {
         let channel = self.channels.entry(number).or_default();
         // A caller that goes on has not waited for a confirmation, and perhaps none will come.
         if channel.confirms == Confirms::Unknown {
-            channel.abandon(Outcome::Unanswered, log);
+            channel.abandon(Outcome::Untracked, log);
         }
 
         match method {

@@ -7,15 +7,17 @@ use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hasher};
 
 const READS: &str = "GET HEAD OPTIONS TRACE PROPFIND REPORT SEARCH QUERY";
+/// The headers that differ even between repetitions of a request.
+const VOLATILE: &str =
+    "date traceparent tracestate b3 x-b3-traceid x-b3-spanid x-request-id sentry-trace baggage";
 /// The largest request whose bytes are kept.
 const LONGEST_COPY: usize = 128 << 10;
 
 #[derive(Debug, Default)]
 struct Http {
     request: Message,
-    /// The bytes of the request so far, and the digest of its first line and its body. Headers differ even between repetitions.
+    /// The bytes of the request so far.
     bytes: Vec<u8>,
-    content: DefaultHasher,
     response: Message,
     /// The requests without a response, each with its method.
     waiting: VecDeque<(Id, String)>,
@@ -30,6 +32,8 @@ struct Message {
     part: Part,
     /// The part that follows the head, as far as the headers have announced it.
     announced: Option<Part>,
+    /// The digest of what a repetition of it would have too.
+    content: DefaultHasher,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -88,11 +92,15 @@ impl Message {
     fn read_head(&mut self, data: &mut &[u8]) -> Result<bool, Switch> {
         let Some(line) = self.line.read(data)? else { return Ok(false) };
         if self.start.is_empty() {
+            self.content.write(line.as_bytes());
             self.start = line;
             return Ok(false);
         }
 
         let Some((name, value)) = line.split_once(':') else { return Ok(line.is_empty()) };
+        if !is_among(VOLATILE, name) {
+            self.content.write(line.as_bytes());
+        }
         if name.eq_ignore_ascii_case("transfer-encoding") {
             self.announced = Some(Part::ChunkSize);
         } else if name.eq_ignore_ascii_case("content-length") && self.announced.is_none() {
@@ -156,12 +164,11 @@ impl Reader for Http {
         let (before, is_head) = (*data, self.request.part == Part::Head);
         if !is_head {
             self.request.read_body(data)?;
-            self.content.write(&before[..before.len() - data.len()]);
+            self.request.content.write(&before[..before.len() - data.len()]);
         } else if self.request.read_head(data)? {
             let request = request_of(&self.request.start).ok_or(Switch::Lost)?;
             let method = request.verb.clone();
             self.waiting.push_back((log.ask(request, None), method));
-            self.content.write(self.request.start.as_bytes());
             self.request.part = self.request.announced.unwrap_or(Part::Done);
         }
         if self.bytes.len() <= LONGEST_COPY {
@@ -170,8 +177,7 @@ impl Reader for Http {
 
         if self.request.part == Part::Done {
             let bytes = Some(std::mem::take(&mut self.bytes)).filter(|bytes| bytes.len() <= LONGEST_COPY);
-            log.events.push(Event::Whole(std::mem::take(&mut self.content).finish(), bytes));
-            self.request = Message::default();
+            log.events.push(Event::Whole(std::mem::take(&mut self.request).content.finish(), bytes));
         }
         Ok(())
     }

@@ -5,16 +5,19 @@
 use super::super::request::{Doubt, Outcome, Purpose, Request};
 use super::frames::{Frame, Framing};
 use super::tls::{Inner, Tls};
-use super::{Answered, Event, FULL_SEGMENT, Id, Log, Reader, Switch, digest, sql};
+use super::{Answered, Event, Id, Log, Reader, Switch, digest, sql};
 use sqlparser::dialect::MySqlDialect;
 use std::collections::{BTreeMap, VecDeque};
 
 const QUIT: u8 = 0x01;
 const QUERY: u8 = 0x03;
+const PING: u8 = 0x0e;
 const PREPARE: u8 = 0x16;
 const EXECUTE: u8 = 0x17;
 const SEND_LONG_DATA: u8 = 0x18;
 const CLOSE: u8 = 0x19;
+const RESET_STATEMENT: u8 = 0x1a;
+const RESET_CONNECTION: u8 = 0x1f;
 const BULK_EXECUTE: u8 = 0xfa;
 /// The id by which a client of MariaDB means the statement that it has prepared last.
 const LAST_PREPARED: [u8; 4] = [0xff; 4];
@@ -72,17 +75,24 @@ struct Reply {
     is_continued: bool,
 }
 
+/// Many protocols begin their messages with a length as this one does, so the rest must fit closely.
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
-    let [_, _, _, sequence, command, ..] = *data else { return None };
-    let length = (PACKETS.length)(data)? + 4;
-    let is_known = match (sequence, command) {
-        (0, QUERY | PREPARE | EXECUTE | BULK_EXECUTE) => PACKETS.fits(data),
-        (0, CLOSE) => length == 9 && PACKETS.fits(data),
-        // Other commands, such as a ping, and the later steps of a login.
-        (0, QUIT..=0x1f) | (1..=5, _) => length == data.len() && length < FULL_SEGMENT,
+    let is_text = |text: &[u8]| {
+        text.get(..3)
+            .is_some_and(|it| it.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace()))
+    };
+    let is_known = match data {
+        [_, _, _, 0, QUERY, 0, 1, text @ ..] | [_, _, _, 0, QUERY | PREPARE, text @ ..] => is_text(text),
+        [_, _, _, 0, EXECUTE, _, _, _, _, _, 1, 0, 0, 0, ..] | [_, _, _, 0, BULK_EXECUTE, _, _, 0, 0, ..] => {
+            true
+        }
+        [1, 0, 0, 0, QUIT | PING | RESET_CONNECTION] | [5, 0, 0, 0, CLOSE | RESET_STATEMENT, ..] => true,
+        // The steps of a login.
+        [low, high, 0, 1..=5, body @ ..] => usize::from(number(&[*low, *high])) == body.len(),
         _ => false,
     };
-    is_known.then(|| Box::new(MySql { is_greeted: sequence == 1, ..MySql::default() }) as _)
+    (is_known && PACKETS.fits(data))
+        .then(|| Box::new(MySql { is_greeted: data[3] == 1, ..MySql::default() }) as _)
 }
 
 pub(super) fn detect_greeting(data: &[u8]) -> Option<Box<dyn Reader>> {

@@ -45,8 +45,8 @@ struct Postgres {
     /// Whether the server has completed a statement, and whether one has failed, since the last ReadyForQuery.
     has_progress: bool,
     has_failed: bool,
-    /// Whether the caller has sent a Flush since its last Sync.
-    has_flushed: bool,
+    /// The last request before a Flush.
+    flushed: Id,
     is_in_transaction: bool,
 }
 
@@ -92,7 +92,7 @@ fn remember<V>(names: &mut BTreeMap<Vec<u8>, V>, name: &[u8], value: V) {
 
 /// Returns whether the tag of a completed statement shows that the server has undone the transaction that it was to commit.
 fn is_undone(request: &Request, tag: &str) -> bool {
-    tag == "ROLLBACK" && (is_among("COMMIT END", &request.verb))
+    tag == "ROLLBACK" && is_among("COMMIT END", &request.verb)
 }
 
 impl Postgres {
@@ -128,11 +128,8 @@ impl Postgres {
                 let (request, content) = self.portals.get(first).cloned().unwrap_or_else(unknown);
                 self.waiting.push_back(Waiting::Execute(request.map(|request| ask(request, content))));
             }
-            b'H' => self.has_flushed = true,
-            b'S' => {
-                self.has_flushed = false;
-                self.waiting.push_back(Waiting::Ready(Vec::new()));
-            }
+            b'H' => self.flushed = log.last_id,
+            b'S' => self.waiting.push_back(Waiting::Ready(Vec::new())),
             _ => {}
         }
     }
@@ -183,13 +180,11 @@ impl Postgres {
 
     /// Reports the completed executions if the caller waits for them without having sent a Sync.
     fn flush(&mut self, log: &mut Log) {
-        if !self.has_flushed
-            || self.has_failed
-            || self.waiting.iter().any(|it| matches!(it, Waiting::Ready(_)))
-        {
+        if self.has_failed || self.waiting.iter().any(|it| matches!(it, Waiting::Ready(_))) {
             return;
         }
-        for (answered, purpose) in self.completed.drain(..) {
+        for (answered, purpose) in self.completed.extract_if(.., |(answered, _)| answered.id <= self.flushed)
+        {
             let is_settled =
                 purpose == Purpose::Read || self.is_in_transaction || answered.outcome != Outcome::Executed;
             let outcome = if is_settled { answered.outcome } else { Outcome::Unknown(Doubt::Uncommitted) };

@@ -187,7 +187,8 @@ impl Tls {
         });
         match self.inner {
             Inner::Http if may_be_ticket => Outcome::Unknown(Doubt::Ticket),
-            Inner::Http if self.overhead.is_some() => Outcome::Executed,
+            // Less than this may be an interim response, or the pong of a WebSocket.
+            Inner::Http if self.overhead.is_some_and(|it| length > CONTINUE.len() + it) => Outcome::Executed,
             _ => Outcome::Unknown(Doubt::Encrypted),
         }
     }
