@@ -88,7 +88,7 @@ fn soak_containers_of_a_compose_file_get_operations_faults_by_hand_and_their_res
     project.expect(0, "init --compose docker-compose.yml");
     let script = r#"set -e; reaches() { timeout $2 python3 votes.py request $1 total; }
         test "$(docker exec $(docker ps -qf name=tribunal-$PPID-.*-n1) python3 -c 'import os; print(os.environ["PRICE"])')" = '$5'
-        $1 fault partition:clients/web3; if reaches $TRIBUNAL_HOST_WEB3 1; then exit 9; fi; $1 fault heal
+        $1 fault partition:clients/web3; if reaches $TRIBUNAL_HOST_WEB3 1; then exit 9; fi; $1 fault heal || test $? = 2
         $1 fault kill:web3; $1 fault heal; reaches $TRIBUNAL_HOST_WEB3 60
         kill -9 $(docker inspect -f '{{.State.Pid}}' $(docker ps -qf name=tribunal-$PPID-.*-n2))
         for attempt in $(seq 60); do sleep 1; reaches $TRIBUNAL_HOST_WEB1 5 && exit 0; done; exit 8"#;

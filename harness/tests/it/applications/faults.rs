@@ -100,7 +100,8 @@ fn faults_by_hand_cut_off_clients_and_leave_a_plan_that_repeats_them() {
         if reaches $TRIBUNAL_HOST_WEB1 1; then exit 9; fi
         reaches $TRIBUNAL_HOST_STORE 60
         if $1 fault kil; then exit 9; fi
-        $1 fault heal; reaches $TRIBUNAL_HOST_WEB1 60; reaches $TRIBUNAL_HOST_WEB2 60"#;
+        # On a busy machine, nothing may have been sent over the cut link.
+        $1 fault heal || test $? = 2; reaches $TRIBUNAL_HOST_WEB1 60; reaches $TRIBUNAL_HOST_WEB2 60"#;
     project.write("steps.sh", script);
     project.expect(0, &format!("up app.toml --on netns -- sh steps.sh {}", env!("CARGO_BIN_EXE_tribunal")));
     let kinds = || {

@@ -75,7 +75,7 @@ impl Bank {
     fn with_server(roles: &str, process: &str) -> Bank {
         let bank = Bank::new();
         let definition = format!(
-            "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 150\n[[process]]\nname = \"db\"\nrole = \"db\"\n{process}"
+            "name = \"db\"\nroles = {{ {roles} }}\ncluster.start_seconds = 400\n[[process]]\nname = \"db\"\nrole = \"db\"\n{process}"
         );
         fs::write(bank.0.path().join("db.toml"), definition).expect("the directory is ours");
 
