@@ -40,7 +40,7 @@ pub struct Request {
 /// What a request is for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// It logs in, prepares a later request, or keeps the connection alive. Only a fault that names its command hits it.
+    /// It logs in, prepares a later request, or keeps the connection alive. Only in Redis can a fault name it, and so hit it.
     Session,
     Read,
     Write,

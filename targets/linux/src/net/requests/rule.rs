@@ -80,7 +80,8 @@ impl Rule {
         let has_path = path.as_ref().is_none_or(|path| matches_pattern(path, &request.subject));
         let has_protocol = if is_http { command.is_none() } else { !needs_http };
         let has_purpose = match request.purpose {
-            Purpose::Session => command.is_some() && !only_writes,
+            // In SQL, such a statement begins with the same word as others.
+            Purpose::Session => command.is_some() && !only_writes && request.protocol == Protocol::Redis,
             Purpose::Read => !only_writes,
             Purpose::Write | Purpose::Unknown => true,
         };

@@ -145,6 +145,12 @@ fn postgres_loses_the_reply_to_an_execution_and_not_to_a_login_a_parse_or_a_ping
 }
 
 #[test]
+fn a_ping_in_sql_does_not_count_among_the_statements_with_its_word() {
+    let turns = ["SELECT 1\0", "SELECT a FROM t\0"].map(|text| [Caller(pg(b'Q', text)), pg_done("SELECT 1")]);
+    loses_last(command("select"), 1, &turns.concat(), "SELECT t");
+}
+
+#[test]
 fn postgres_loses_the_end_of_a_copy() {
     let (text, sync) = ("COPY t FROM STDIN\0", pg(b'S', ""));
     let extended = [pg(b'P', &format!("\0{text}\0\0")), pg_execute(""), sync.clone()].concat();
