@@ -153,7 +153,8 @@ fn by_durations(
     let known = entries.iter().map(time).collect::<Result<Vec<Moment>, _>>()?;
     let since_1970 = || times::unit_since_1970(known.iter().map(|time| sign * time));
     let time_unit = has_dates(fields, role).then_some(ONE).or(named_unit(fields, role)).or_else(since_1970);
-    let duration = |entry: &&Entry<'_>| duration(entry, fields, mapping, time_unit);
+    let field_unit = named_unit(fields, Role::Duration);
+    let duration = |entry: &&Entry<'_>| duration(entry, fields, mapping, field_unit, time_unit);
     let durations = entries.iter().map(duration).collect::<Result<Vec<_>, _>>()?;
     let steps = durations.iter().flatten();
     let own = resolution(steps.clone().map(|(number, _)| *number));
@@ -185,11 +186,12 @@ fn by_durations(
 /// A number, its unit, and the unit of the times of its file.
 type Duration = (Moment, (i128, i128));
 
-/// Returns the duration of a record; `None` if it has none, or a negative one.
+/// Returns the duration of a record; `None` if it has none, or a negative one. `field_unit` is the unit in its field's name.
 fn duration(
     entry: &Entry<'_>,
     fields: &Fields<'_>,
     mapping: &Mapping,
+    field_unit: Option<i128>,
     time_unit: Option<i128>,
 ) -> Result<Option<Duration>, ReadError> {
     let Some(text) = fields.cell(entry.row, Role::Duration).map(word).filter(|text| !text.is_empty()) else {
@@ -197,7 +199,7 @@ fn duration(
     };
     let (number, unit) = match vocabulary::split_unit(text) {
         Some((number, unit)) => (number.trim_end(), Some(unit)),
-        None => (text, named_unit(fields, Role::Duration)),
+        None => (text, field_unit),
     };
     let number = times::parse(number).ok_or_else(|| {
         garbled(entry, "its duration is neither a number nor one with a unit, such as 1.5ms")
