@@ -205,7 +205,9 @@ mod tests {
         let command = crate::cli::args::command();
         let test = command.find_subcommand("test").unwrap();
         let options = test.get_arguments().filter_map(|option| option.get_long());
-        for option in options.filter(|option| !matches!(*option, "help" | "json" | "password" | "quiet")) {
+        for option in
+            options.filter(|option| !matches!(*option, "help" | "json" | "password" | "quiet" | "dry-run"))
+        {
             let there = |word: &String| {
                 word.strip_prefix("--").map(|word| word.split('=').next()) == Some(Some(option))
             };
