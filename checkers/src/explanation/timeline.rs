@@ -3,7 +3,7 @@
 use crate::Anomaly;
 use crate::explanation::phrase;
 use crate::explanation::picture::{LETTER, LINE, begin, escaped, fitted, folded, write_lines};
-use crate::run::faults::fault_requests;
+use crate::faults::fault_requests;
 use history::internal::Kind;
 use history::{Call, EventNumber, History, Op, Outcome, ProcessId, Reply};
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 //! recovery time: from when the fault was confirmed to be in force until the first success of a call that was made
 //! *after* that. A call that was already under way proves nothing.
 
-use crate::run::faults::fault_spans;
+use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
 use history::internal::{CallName, Kind};
 use history::{Event, Fault, History, Injection, Op, Outcome, Phase, Time};

@@ -17,7 +17,7 @@
 
 use crate::checker::early_end::ended_early;
 use crate::explanation::hints;
-use crate::run::faults::settled;
+use crate::faults::settled;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, History, Key, NodeId, Op, Outcome, Reply, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};

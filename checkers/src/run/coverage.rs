@@ -14,7 +14,7 @@
 //! * Most operations had no answer although no fault was active (`quiet_failures.rs`).
 //! * Every node is down at the end. This follows from the above, and is reported because it explains it.
 
-use crate::run::faults::{FaultSpan, expected_exits, fault_spans};
+use crate::faults::{FaultSpan, expected_exits, fault_spans};
 use crate::run::quiet_failures;
 use crate::{Budget, Checker, Report};
 use history::internal::{CallName, Kind};

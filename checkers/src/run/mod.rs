@@ -5,7 +5,6 @@ pub(crate) mod availability;
 pub(crate) mod converged;
 pub mod coverage;
 pub(crate) mod errors;
-pub(crate) mod faults;
 mod few_successes;
 pub(crate) mod invariants;
 pub(crate) mod log_pattern;

@@ -1,6 +1,6 @@
 //! The coverage of faults that a user has defined. [`Coverage`](crate::Coverage) knows only kinds of faults.
 
-use crate::run::faults::fault_spans;
+use crate::faults::fault_spans;
 use crate::{Budget, Checker, Report};
 use history::History;
 

@@ -2,7 +2,7 @@
 //!
 //! A system that does not serve its clients can hardly show an anomaly to them, so a valid verdict would mean little.
 
-use crate::run::faults::{fault_requests, fault_spans};
+use crate::faults::{fault_requests, fault_spans};
 use history::{Event, FailReason, History, Op, Outcome, Phase, Time, UnknownReason};
 use std::time::Duration;
 

@@ -11,7 +11,7 @@
 mod causes;
 
 use crate::checker::SelectiveChecker;
-use crate::run::faults::ExitCause;
+use crate::faults::ExitCause;
 use crate::{Anomaly, Budget, Checker, OnlineChecker, Report};
 use causes::{Exit, Explanation, Injections, number_after};
 use history::{Event, History, NodeId, Phase};

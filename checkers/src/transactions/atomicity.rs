@@ -22,7 +22,7 @@
 //! unknown. Wall clocks decide nothing: within one log, the order of the records counts.
 
 use crate::explanation::hints;
-use crate::run::faults::{fault_spans, settled};
+use crate::faults::{fault_spans, settled};
 use crate::{Anomaly, Budget, Checker, Report};
 pub use history::ledger::{Record, Step};
 use history::{Call, Event, History, Key, Mop, NodeId, Outcome, Reply, Time, Value};

@@ -9,8 +9,8 @@
 //! model [`Lock`](crate::objects::lock::Lock) checks. Takes O(n log n) unless many holds overlap.
 
 use crate::explanation::hints;
+use crate::faults::fault_spans;
 use crate::objects::lock::clients::{Client, Clients};
-use crate::run::faults::fault_spans;
 use crate::{Anomaly, Budget, Checker, Report};
 use history::{Call, Fault, History, Key, Outcome, ProcessId, Time};
 use rustc_hash::FxHashMap;

@@ -10,8 +10,8 @@
 //! node counts too, if it began when the nodes had had time to recover. Histories without a final phase have no such time.
 
 use crate::explanation::hints;
+use crate::faults::settled;
 use crate::objects::set::additions::{SetRead, additions, impossible, is_impossible, set_reads};
-use crate::run::faults::settled;
 use crate::{Anomaly, Budget, Checker, Converged, Report};
 use history::{Call, EventNumber, History, Key, NodeId, Op, Time, Value};
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,7 @@
 //! * Damage stays in the files, unless its repair restores them. It explains that a node does not start, and an exit that names it.
 //! * A memory limit explains a SIGKILL, with which the kernel enforces it, and nothing else.
 
-use crate::run::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
+use crate::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
 use history::internal::Kind;
 use history::{Event, Fault, FaultKind, History, NodeId, Pressure, Time};
 use std::time::Duration;
