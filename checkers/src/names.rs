@@ -1,6 +1,7 @@
 //! Matches names as they are typed: `:PL-3`, `Strict_Serializable`, `cas-regster`.
 
 pub(crate) use history::typed::name as normalize;
+use strsim::osa_distance as distance;
 
 /// Returns the known name that is closest to a misspelt one, as the end of a sentence: ` (did you mean "lock"?)`.
 /// Empty if none is close.
@@ -11,27 +12,6 @@ pub(crate) fn did_you_mean<'n>(name: &str, known: impl IntoIterator<Item = &'n s
     let near = near.filter(|(slips, other)| *slips <= other.len().min(name.len()).div_ceil(3).min(3));
     near.min_by_key(|(slips, _)| *slips)
         .map_or_else(String::new, |(_, other)| format!(" (did you mean {other:?}?)"))
-}
-
-/// Returns the number of letters to insert, delete, replace or swap with the next one (optimal string alignment
-/// distance).
-fn distance(one: &str, other: &str) -> usize {
-    let (one, other): (Vec<char>, Vec<char>) = (one.chars().collect(), other.chars().collect());
-    // The rows of the table for the two previous letters and for this one.
-    let mut before = vec![0; other.len() + 1];
-    let mut last: Vec<usize> = (0..=other.len()).collect();
-    for (i, a) in one.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, b) in other.iter().enumerate() {
-            let mut least = (last[j] + usize::from(a != b)).min(last[j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && *a == other[j - 1] && one[i - 1] == *b {
-                least = least.min(before[j - 1] + 1);
-            }
-            row.push(least);
-        }
-        before = std::mem::replace(&mut last, row);
-    }
-    last[other.len()]
 }
 
 #[cfg(test)]
