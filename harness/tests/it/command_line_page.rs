@@ -2,6 +2,7 @@
 
 use clap::{Arg, Command};
 use regex::Regex;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 const HEAD: &str = "# Command line
@@ -41,16 +42,27 @@ fn option(arg: &Arg) -> String {
     text + "\n"
 }
 
-fn section(command: &Command) -> String {
+/// Describes a command. `described` has the command at which each option stands, so that later ones only refer to it.
+fn section<'c>(command: &'c Command, described: &mut BTreeMap<String, &'c str>) -> String {
     let about = command.get_long_about().or(command.get_about()).map(ToString::to_string);
     // `maelstrom` has only `test`.
     let (name, command) = (command.get_name(), command.get_subcommands().next().unwrap_or(command));
     let usage = command.clone().render_usage().to_string().replacen("Usage: ", "", 1);
     let mut text =
         format!("\n## {name}\n\n{}\n\n```text\n{usage}\n```\n\n", markdown(&about.unwrap_or_default()));
-    text.extend(
-        command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help").map(option),
-    );
+
+    let mut shared: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for arg in command.get_arguments().filter(|arg| !arg.is_hide_set() && arg.get_id() != "help") {
+        let first = *described.entry(option(arg)).or_insert(name);
+        match arg.get_long().filter(|_| first != name) {
+            Some(long) => shared.entry(first).or_default().push(format!("`--{long}`")),
+            None => text += &option(arg),
+        }
+    }
+    for (first, options) in shared {
+        let _ = writeln!(text, "* As for [{first}](#{first}): {}", options.join(", "));
+    }
+
     if let Some(after) = command.get_after_long_help().or(command.get_after_help()) {
         let _ = write!(text, "\n```text\n{}\n```\n", after.to_string().trim_end());
     }
@@ -63,7 +75,8 @@ fn the_golden_page_has_every_option() {
     program.build();
     let commands = || program.get_subcommands().filter(|command| !command.is_hide_set());
     let links: Vec<String> = commands().map(|command| format!("[{0}](#{0})", command.get_name())).collect();
-    let sections: String = commands().map(section).collect();
+    let mut described = BTreeMap::new();
+    let sections: String = commands().map(|command| section(command, &mut described)).collect();
     let exit_codes = "[Exit codes](verdicts.md#exit-codes): 0 valid, 1 invalid, 2 unknown, 254 usage error, 255 harness error.";
     let page = format!("{HEAD}{}\n\n{exit_codes}\n{sections}", links.join(" · "));
     crate::golden::compare("../../docs/reference/command-line.md", &page);
