@@ -17,7 +17,7 @@ real *args:
     scripts/corpus "$TRIBUNAL_CORPUS"
     static=$(.ci/static) && eval "$static" && cargo nextest run --workspace --profile real --run-ignored only "$@"
 
-# Run the soak tier as root, or one part: tests [NAME...], fuzz, kernels, arm64
+# Run the soak tier as root, or one part: tests [NAME...], docs, fuzz, kernels, arm64
 soak *args:
     scripts/soak "$@"
 
@@ -36,11 +36,14 @@ lint:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
     cargo clippy --package tribunal-checkers -- -D warnings
-    for crate in targets/systems/examples/*/Cargo.toml; do cargo fmt --check --manifest-path $crate && cargo clippy --manifest-path $crate --target-dir target/examples -- -D warnings || exit; done
-    RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
     cargo deny check --hide-inclusion-graph bans licenses sources
     actionlint
     scripts/lint-scripts
+
+# Check the example crates, the documentation of the crates, and the manual; the soak tier does this too
+lint-docs:
+    for crate in targets/systems/examples/*/Cargo.toml; do cargo fmt --check --manifest-path $crate && cargo clippy --manifest-path $crate --target-dir target/examples -- -D warnings || exit; done
+    RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
     just book
 
 # Build the manual into target/book, and check the links of its pages and of all Markdown files

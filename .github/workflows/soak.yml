@@ -17,6 +17,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/tools
+      - run: .ci/tools soak
       - run: just soak
       - if: ${{ !cancelled() }}
         run: cargo deny check advisories

@@ -357,8 +357,8 @@ fn a_run_with_given_operations_meets_the_delays_of_its_seed() {
 }
 
 #[test]
-#[ignore = "real: needs Chromium and ptrace"]
-fn the_page_has_the_body_of_each_arrow() {
+#[ignore = "soak: needs Chromium and ptrace"]
+fn soak_the_page_has_the_body_of_each_arrow() {
     let project = Project::raft();
     project.expect(0, "test ./node --nodes 3 --rate 20 --time-limit 5s --nemesis none --seed 1", &[]);
     let journal = project.latest("messages.jsonl");

@@ -101,8 +101,8 @@ fn the_page_opens_at_the_anomaly_and_finds_operations() {
 }
 
 #[test]
-#[ignore = "real: needs Chromium"]
-fn the_page_fits_its_window_cuts_no_label_and_shows_the_nodes() {
+#[ignore = "soak: needs Chromium"]
+fn soak_the_page_fits_its_window_cuts_no_label_and_shows_the_nodes() {
     let store = TempDir::new().expect("there is a temporary directory");
     stale_read::record(store.path());
     let script = "
@@ -122,8 +122,8 @@ fn the_page_fits_its_window_cuts_no_label_and_shows_the_nodes() {
 }
 
 #[test]
-#[ignore = "real: needs Chromium"]
-fn the_clocks_of_a_long_run_are_drawn() {
+#[ignore = "soak: needs Chromium"]
+fn soak_the_clocks_of_a_long_run_are_drawn() {
     let store = TempDir::new().expect("there is a temporary directory");
     let args = ["test", "raft", "--on", "sim", "--seed", "1", "--time-limit", "3s"];
     assert_eq!(run(&args, store.path()).code, Some(0));
@@ -144,8 +144,8 @@ fn the_clocks_of_a_long_run_are_drawn() {
 }
 
 #[test]
-#[ignore = "real: needs Chromium"]
-fn values_of_a_history_are_never_interpreted() {
+#[ignore = "soak: needs Chromium"]
+fn soak_values_of_a_history_are_never_interpreted() {
     let directory = TempDir::new().expect("there is a temporary directory");
     let hostile = "</script><img src=x onerror=document.title='broken'><b>";
     let long = "x".repeat(1 << 20);

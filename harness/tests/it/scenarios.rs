@@ -103,8 +103,8 @@ fn a_single_redis_server_keeps_its_writes_in_power_cuts_and_a_replica_catches_up
 }
 
 #[test]
-#[ignore = "real: needs ZooKeeper and namespaces"]
-fn the_znodes_of_zookeeper_are_compared_after_a_follower_has_caught_up() {
+#[ignore = "soak: needs ZooKeeper and namespaces"]
+fn soak_the_znodes_of_zookeeper_are_compared_after_a_follower_has_caught_up() {
     let line = "test zookeeper --set scenario=replicas --on netns --workload set --rate 20 --time-limit 5s --timeout 3s \
                 --seed 1 --nemesis kill:one --nemesis-interval 2s";
     assert!(Project::votes("").expect(0, line).out.contains("same state after the repairs: 3"));

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
-/// Where `.ci/tools` unpacks a kernel.
+/// Where `.ci/tools soak` unpacks a kernel.
 const UNPACKED: &str = "/opt/tribunal-kernel/boot";
 
 /// Returns the kernel to boot.
@@ -48,8 +48,8 @@ fn history(run: &Path) -> String {
 }
 
 #[test]
-#[ignore = "real: needs QEMU and a kernel"]
-fn a_short_run_in_a_machine_is_replayed_exactly() {
+#[ignore = "soak: needs QEMU and a kernel"]
+fn soak_a_short_run_in_a_machine_is_replayed_exactly() {
     let (kernel, store) = (kernel(), TempDir::new().unwrap());
     let args = ["test", "raft", "--on", "vm", "--kernel", &kernel, "--seed", "1", "--nodes", "1"];
     let short = ["--nemesis", "none", "--time-limit", "1s", "--rate", "30"];
@@ -274,8 +274,8 @@ fn soak_a_run_of_another_machine_is_not_repeated() {
 }
 
 #[test]
-#[ignore = "real: needs QEMU and a kernel"]
-fn a_missing_kernel_is_reported_with_advice() {
+#[ignore = "soak: needs QEMU and a kernel"]
+fn soak_a_missing_kernel_is_reported_with_advice() {
     let store = TempDir::new().unwrap();
     for args in [&["doctor", "--on", "vm"][..], &["test", "raft", "--on", "vm"]] {
         let refused = run(&[args, &["--kernel", "/missing/vmlinuz"]].concat(), store.path());

@@ -272,8 +272,8 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "real: needs MariaDB"]
-    fn galera_has_the_programs_for_state_transfers() {
+    #[ignore = "soak: needs MariaDB"]
+    fn soak_galera_has_the_programs_for_state_transfers() {
         let script = programs::find("wsrep_sst_rsync").expect("MariaDB is installed");
         let galera = systems::shipped_definitions().find(|definition| definition.name == "galera").unwrap();
         let mut image = Initramfs::default();
