@@ -142,6 +142,11 @@ fn add_limits(checked: &mut CheckedFile, whole: &Guess, request: &CheckRequest) 
         checked.warnings.push(why.to_owned());
     }
 
+    if checked.guessed && request.expect.is_none() && checked.analysis.verdict == Verdict::Valid {
+        let stricter = checked.models.iter().filter_map(|model| Guess::stricter_than(model));
+        checked.warnings.extend(stricter.map(|what| format!("not checked: {what}")));
+    }
+
     let is_valid_bank = checked.has_model("bank") && checked.analysis.verdict == Verdict::Valid;
     if is_valid_bank && whole.has_unexplained_balances() && request.expect.as_deref() != Some("total") {
         let why = "reads return different maps, but nothing was transferred, so this may be no bank: record the changes, \

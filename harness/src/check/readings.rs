@@ -247,6 +247,10 @@ fn doubt(checked: &CheckedFile, read: &Interpreted) -> Option<String> {
         ),
         (is_explained, "operations before the excerpt may explain the anomalies: check the whole history"),
         (
+            read.has_only_completions && checked.has_model("log") && has_only(checked, "future read"),
+            "the anomalies depend on when calls began: record the invocations, too",
+        ),
+        (
             may_be_clock_fault(checked),
             "a lease may end early if the nemesis changed clocks: add --model leases if it did not, or else --model lock",
         ),
@@ -264,6 +268,11 @@ fn shares_reads(models: &[String]) -> bool {
 fn may_be_clock_fault(checked: &CheckedFile) -> bool {
     let mut invalid = checked.analysis.reports.iter().filter(|report| report.verdict == Verdict::Invalid);
     checked.guessed && checked.skipped > 0 && invalid.all(|report| report.checker == "leases")
+}
+
+/// Whether all anomalies have this name.
+fn has_only(checked: &CheckedFile, name: &str) -> bool {
+    checked.analysis.reports.iter().flat_map(|report| &report.anomalies).all(|anomaly| anomaly.name == name)
 }
 
 /// Whether the name of some anomaly has one of these words.

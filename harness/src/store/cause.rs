@@ -15,6 +15,9 @@ pub struct Cause {
     pub anomaly: String,
     /// The moments, ascending by time.
     pub moments: Vec<Moment>,
+    /// Whether the operations of the run were given, as those of a shrunk run are.
+    #[serde(default)]
+    pub has_given_operations: bool,
 }
 
 /// The branches from one moment.
@@ -59,10 +62,16 @@ impl Cause {
                 share(before),
                 share(after)
             ),
-            (None, Some(first)) if first.chance() > 0.5 => format!(
-                "No moment decides: {} branches from the beginning have the anomaly, too. Shrink the run, and try again.",
-                share(*first)
-            ),
+            (None, Some(first)) if first.chance() > 0.5 => {
+                let advice = match self.has_given_operations {
+                    true => "The operations and faults of this run cause it under other seeds as well.",
+                    false => "Shrink the run, and try again.",
+                };
+                format!(
+                    "No moment decides: {} branches from the beginning have the anomaly, too. {advice}",
+                    share(*first)
+                )
+            }
             (None, _) => "The chance of the anomaly jumps at no moment.".to_owned(),
         }
     }

@@ -69,6 +69,30 @@ fn each_key_around_a_transaction_has_its_own_registers() {
 }
 
 #[test]
+fn a_valid_verdict_names_the_model_that_is_stricter_than_the_guess() {
+    let queue = edn("0 enqueue 1; 0 enqueue 2; 1 dequeue nil > 2; 1 dequeue nil > 1");
+    expect(&queue, "", 0, &["not checked: the order", "fifo-queue"]);
+    expect(&queue, "--model queue", 0, &["!not checked"]);
+    expect(edn("0 add 2; 1 read nil > 2"), "", 0, &["--model exact-counter"]);
+}
+
+#[test]
+fn a_consumer_keeps_its_position_also_in_a_file_with_a_mapping() {
+    let poll = "1 poll [[:poll]] > [[:poll {0 [[0 7]]}]]";
+    let log =
+        |seek| edn(&format!("0 send [[:send 0 7]] > [[:send 0 [0 7]]]; {poll}; 1 assign [0] {seek}; {poll}"));
+    expect(log(""), "--map process=process", 1, &["went back"]);
+    expect(log(":seek-to-beginning? true"), "--map process=process", 0, &[]);
+}
+
+#[test]
+fn completions_alone_do_not_show_that_a_message_was_polled_before_it_was_sent() {
+    let records = [(1, "[:poll {0 [[0 7] [1 8]]}]"), (0, "[:send 0 [0 7]]"), (0, "[:send 0 [1 8]]")];
+    let record = |(process, mop)| format!("{{:process {process} :type :ok :f :txn :value [{mop}]}}\n");
+    expect(records.map(record).concat(), "", 2, &["record the invocations"]);
+}
+
+#[test]
 fn a_counter_with_final_reads_may_lag_before_them() {
     let counter = |last| edn(&format!("0 add 2; 1 read nil > 0; 1 read nil > {last} :final? true"));
     expect(counter(2), "", 0, &["guessed: --expect eventual"]);

@@ -107,8 +107,16 @@ impl Role {
 }
 
 /// Fields of Jepsen that keep their name and their meaning.
-pub(super) const KEPT_FIELDS: [&str; 6] =
-    ["final?", "start-ts", "commit-ts", "rebalance-log", "rebalance_log", "logged-at"];
+pub(super) const KEPT_FIELDS: [&str; 8] = [
+    "final?",
+    "seek-to-beginning?",
+    "seek-to-committed?",
+    "start-ts",
+    "commit-ts",
+    "rebalance-log",
+    "rebalance_log",
+    "logged-at",
+];
 
 /// Returns a name in lower case and without punctuation.
 pub(super) fn plain(name: &str) -> String {

@@ -79,7 +79,7 @@ impl Replay<'_> {
         let cause = search(wanted.1.clone(), period, measure);
 
         listener.status("");
-        cause
+        cause.map(|cause| Cause { has_given_operations: self.run.spec.operations.is_some(), ..cause })
     }
 
     fn reports_of_branch(&self, at: Time, seed: u32, stop: &AtomicBool) -> Result<Vec<Report>, HarnessError> {
@@ -108,7 +108,7 @@ fn search(
     [begin, end]: [u64; 2],
     mut measure: impl FnMut(Time) -> Result<Option<Moment>, HarnessError>,
 ) -> Result<Cause, HarnessError> {
-    let mut cause = Cause { anomaly, moments: Vec::new() };
+    let mut cause = Cause { anomaly, moments: Vec::new(), has_given_operations: false };
     let mut due = if end > begin { vec![end, begin] } else { vec![begin] };
 
     while let Some(moment) = due.pop().map(|time| measure(Time::from_millis(time))).transpose()?.flatten() {
@@ -144,5 +144,8 @@ mod tests {
     fn an_anomaly_of_every_branch_has_no_moment() {
         let cause = found(|_| 8);
         assert!(cause.moments.len() == 2 && cause.conclusion().starts_with("No moment decides"), "{cause:?}");
+
+        let shrunk = Cause { has_given_operations: true, ..cause.clone() };
+        assert!(cause.conclusion().contains("Shrink") && !shrunk.conclusion().contains("Shrink"));
     }
 }

@@ -118,6 +118,8 @@ pub(crate) struct Survey {
     writes: ValueShapes,
     gets: ValueShapes,
     objects: ObjectNaming,
+    /// Whether the values of additions are pairs.
+    additions: ObjectNaming,
     queues: ObjectNaming,
     versioned: bool,
     rows: bool,
@@ -224,7 +226,14 @@ impl Survey {
                 self.writes.add(tape, record.value);
             }
             b"cas" => (self.changes, self.swaps) = (true, true),
-            b"add" => self.adds = true,
+            b"add" => {
+                self.adds = true;
+                if let Some(value) = record.value.filter(|_| invoke && record.key.is_none()) {
+                    let is_pair = tape.pair(value).is_some();
+                    self.additions.yes |= is_pair;
+                    self.additions.no |= !is_pair;
+                }
+            }
             b"broadcast" | b"remove" | b"contains" => self.removes = true,
             b"inc" | b"increment" | b"dec" | b"decrement" => self.counts = true,
             b"transfer" => self.transfers = true,
@@ -261,7 +270,9 @@ impl Survey {
 
     /// Returns the dialect that the evidence suggests.
     pub fn dialect(&self) -> Dialect {
-        let keyed = self.objects.known();
+        // Many sets are read only at the end. If their additions did not show this, such files would be read twice.
+        let is_uniform = self.additions.yes != self.additions.no && !self.changes;
+        let keyed = self.objects.known().or(is_uniform.then_some(self.additions.yes));
         let gets = self.shapes(self.gets);
         let is_text = self.texts || gets.items || self.expected == Some(Expected::Text);
         let plain_get = gets.integer || !is_text;
@@ -315,4 +326,29 @@ fn names_object(tape: &Tape, record: &Record, naming: &mut ObjectNaming) -> bool
         Some(_) => naming.yes |= inner.is_some_and(|inner| nil(inner) || both(inner)),
     }
     record.value.is_some_and(both) || inner.is_some_and(both)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::formats::{Format, Options, Reader};
+    use std::fmt::Write;
+
+    #[test]
+    fn a_set_that_is_read_only_at_the_end_needs_no_second_reading() {
+        for (before, after, request) in [("", "", "nil"), ("[7 ", "]", "[7 nil]")] {
+            let mut file = String::new();
+            let mut add = |kind: &str, f: &str, value: &str| {
+                writeln!(file, "{{:type :{kind} :f :{f} :value {value} :process 0}}").unwrap();
+            };
+            for element in 0..super::super::MAX_RECORDS {
+                add("invoke", "add", &format!("{before}{element}{after}"));
+                add("ok", "add", &format!("{before}{element}{after}"));
+            }
+            add("invoke", "read", request);
+            add("ok", "read", &format!("{before}#{{1 2 3}}{after}"));
+
+            let read = Reader::new(Format::Edn, Options::default()).scan(file.as_bytes(), |_, _| Ok(()));
+            assert!(!read.unwrap().needs_mapping, "{request}");
+        }
+    }
 }

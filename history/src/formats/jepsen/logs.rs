@@ -14,10 +14,10 @@ impl RecordConverter<'_> {
     /// Returns where a consumer continues after the assignment that a record completes. `seeks` is whether the invocation
     /// requested the beginning.
     pub(super) fn resume(&self, seeks: bool, tape: &Tape, record: &Record) -> Resume {
-        // Jepsen's consumers keep their positions, and Tribunal's do not. A mapping does not pass on which of them seek.
+        // Jepsen's consumers keep their positions, and Tribunal's do not.
         if seeks || is_true(tape, record.seek_to_beginning) {
             Resume::Beginning
-        } else if self.is_exported || self.is_mapped || is_true(tape, record.seek_to_committed) {
+        } else if self.is_exported || is_true(tape, record.seek_to_committed) {
             Resume::Committed
         } else {
             Resume::Kept
