@@ -31,6 +31,17 @@ impl LogPattern {
         let pattern = built.map_err(|error| format!("{pattern:?} is not a regular expression: {error}"))?;
         Ok(LogPattern { pattern, logs })
     }
+
+    /// Returns whether a line matches as it is, or as a terminal shows it: users write patterns for what they see.
+    fn forbids(&self, line: &str) -> bool {
+        let is_match = |line: &str| self.pattern.is_match(line.as_bytes());
+        is_match(line) || line.contains('\x1b') && is_match(&plain(line))
+    }
+}
+
+/// Returns a line without its colours.
+fn plain(line: &str) -> String {
+    anstream::adapter::strip_str(line).collect()
 }
 
 impl Checker for LogPattern {
@@ -49,12 +60,13 @@ impl Checker for LogPattern {
             };
             let lines: Vec<&str> = log.lines().collect();
             read += lines.len();
-            let matches = (0..lines.len()).filter(|place| self.pattern.is_match(lines[*place].as_bytes()));
+            let matches = (0..lines.len()).filter(|place| self.forbids(lines[*place]));
             for (count, place) in matches.enumerate() {
                 hits += 1;
                 if count < MAX_LINES {
                     let around =
                         &lines[place.saturating_sub(CONTEXT)..(place + CONTEXT + 1).min(lines.len())];
+                    let around = Vec::from_iter(around.iter().copied().map(plain));
                     let explanation =
                         format!("Line {} of the log of {node}:\n  {}", place + 1, around.join("\n  "));
                     anomalies.push(Anomaly::new("forbidden line", None, explanation, []));
@@ -105,5 +117,15 @@ mod tests {
         assert!(report.verdict == Verdict::Unknown && report.summary.contains("was shortened"), "{report:?}");
         let error = LogPattern::new("(", Vec::new()).unwrap_err();
         assert!(error.contains("is not a regular expression"), "{error}");
+    }
+
+    #[test]
+    fn colours_hide_no_forbidden_line() {
+        let log = vec![(NodeId(1), Some("\x1b[31mERROR\x1b[0m \x1b[2mwal\x1b[0m: torn\n".to_owned()))];
+        let check = |pattern| {
+            LogPattern::new(pattern, log.clone()).unwrap().check(&History::new(), &Budget::default())
+        };
+        assert!(check("^ERROR wal:").anomalies[0].story.ends_with("ERROR wal: torn"));
+        assert!(check("ERROR disk").anomalies.is_empty());
     }
 }

@@ -320,7 +320,7 @@ impl Assembly {
     /// # Errors
     /// Those of [`Assembly::checked_workload`].
     pub fn check(&self, history: &History, faults: &PlannedFaults) -> Result<Vec<Report>, HarnessError> {
-        let budget = Budget::new(self.test.spec.time_budget, analyze::DEFAULT_MEMORY_LIMIT);
+        let budget = Budget::new(self.test.spec.time_budget, analyze::memory_limit_of_run());
         Ok(analyze::reports(history, &self.checked_workload(faults)?, &self.check_spec(faults), &budget))
     }
 

@@ -316,7 +316,7 @@ impl PreparedTest {
             return Vec::new();
         };
 
-        let budget = Budget::new(self.spec().time_budget, analyze::DEFAULT_MEMORY_LIMIT);
+        let budget = Budget::new(self.spec().time_budget, analyze::memory_limit_of_run());
         let reports = rules::conclude(checks, definition, &self.run_directory, history, (&budget, stop));
         let unstored =
             |report: &Report| self.unstored_reports.iter().find(|it| it.checker == report.checker).cloned();

@@ -22,6 +22,7 @@ pub use look::environment;
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::extra_input;
 use crate::spec::rules::{Check, Method, Rules, placeholders};
+use crate::store::files;
 use crate::store::run_directory::{CHECKS_FILE, RunDirectory, TestFile};
 use checkers::coverage::ended_early;
 use checkers::{Anomaly, Budget, Checker, LogPattern, OwnFaultCoverage, Report, Verdict};
@@ -30,7 +31,6 @@ use history::History;
 use history::naming::with_nodes;
 use look::Look;
 use serde::Deserialize;
-use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use systems::internal::Description;
@@ -54,7 +54,7 @@ struct StoredAnomaly {
 
 /// Returns the stored report of each check with one of these `names`. It is unknown if the run has none.
 pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
-    let read = || serde_json::from_slice(&fs::read(run.path.join(CHECKS_FILE)).ok()?).ok();
+    let read = || serde_json::from_slice(&files::optional(files::read(&run.path, CHECKS_FILE))?).ok();
     let stored: Vec<StoredReport> = (!names.is_empty()).then(read).flatten().unwrap_or_default();
     let report = |name: &String| {
         let Some(StoredReport { verdict, summary, anomalies, .. }) =
@@ -234,6 +234,6 @@ pub fn analyze_run(
     history: &History,
     time: std::time::Duration,
 ) -> Result<Analysis, HarnessError> {
-    let budget = Budget::new(time, analyze::DEFAULT_MEMORY_LIMIT);
+    let budget = Budget::new(time, analyze::memory_limit_of_run());
     analyze_with(stored(run, &test.application.checks, history), test, &CheckSpec::of(test), history, &budget)
 }

@@ -63,8 +63,8 @@ pub struct CheckArgs {
     /// Time limit for checking one history; after it the verdict is `unknown`
     #[arg(long, default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true)]
     pub time_budget: Duration,
-    /// Memory limit for checking one history; beyond it the verdict is `unknown` [default: half of the available memory,
-    /// at least 2GiB]
+    /// Memory limit for checking one history; beyond it the verdict is `unknown` [default: half of the memory that the
+    /// machine or the control group has left]
     #[arg(long, value_parser = byte_size::parse, value_name = "BYTES")]
     pub memory_budget: Option<usize>,
     /// Input format: auto, jsonl, compact, edn, json, csv, log, dbcop, plume or awdit

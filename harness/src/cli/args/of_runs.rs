@@ -221,7 +221,7 @@ pub struct MergeArgs {
 /// Arguments of `tribunal serve`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ServeArgs {
-    /// Address and port. With another address than 127.0.0.1, all machines in the network can read all runs
+    /// Address and port. Other machines need the whole printed address, which travels unencrypted
     #[arg(long, default_value = "127.0.0.1:8474", value_name = "ADDRESS")]
     pub listen: std::net::SocketAddr,
     /// Allow runs to be deleted on the web pages

@@ -31,9 +31,6 @@ const EXEMPT: [(&str, &str); 9] = [
     ("explore/sweep/kubernetes", "it works in pods, in new directories, and in a sweep that was vetted"),
 ];
 
-/// Files whose callers vet what they read.
-const VETTED: [&str; 1] = ["check/rules/mod.rs"];
-
 /// The calls that follow links to open or create something.
 const CALLS: [&str; 13] = [
     "fs::read(",
@@ -72,8 +69,7 @@ fn sources(path: PathBuf) -> Vec<PathBuf> {
 #[test]
 fn the_files_of_runs_are_opened_in_one_place() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let exempt: Vec<PathBuf> =
-        EXEMPT.iter().map(|(name, _)| name).chain(&VETTED).map(|name| root.join(name)).collect();
+    let exempt: Vec<PathBuf> = EXEMPT.iter().map(|(name, _)| root.join(name)).collect();
     let mut guarded: Vec<PathBuf> = GUARDED.iter().flat_map(|name| sources(root.join(name))).collect();
     guarded.retain(|path| !path.ends_with("tests.rs") && !exempt.iter().any(|it| path.starts_with(it)));
     assert!(guarded.len() > 50 && exempt.iter().all(|path| path.exists()), "the lists are out of date");
