@@ -161,7 +161,7 @@ fn a_system_that_does_not_start_is_reported_to_ci_as_text_and_can_be_deleted() {
     let project = Project::new();
     let ended = project.run(TEST);
     let output = ended.transcript();
-    assert!(ended.code == Some(255) && output.contains(r"\u001b[2J") && !output.contains('\x1b'), "{output}");
+    assert!(ended.code == Some(255) && output.contains("forged") && !output.contains('\x1b'), "{output}");
     let commands: Vec<&str> = output.lines().filter(|line| line.trim_start().starts_with("::")).collect();
     assert!(
         matches!(commands[..], [only] if only.starts_with("::error title=error%3A broken.toml::")),
