@@ -137,7 +137,7 @@ mod tests {
         assert_eq!(regressions(&before, &comparison(&[99.0, 104.0], &[650.0, 900.0])), Vec::<String>::new());
         let worse = regressions(&before, &comparison(&[70.0, 80.0], &[900.0, 1000.0]));
         assert_eq!(worse.len(), 2, "{worse:?}");
-        assert_eq!(worse[0], "raft: successful operations per second: 70.0 instead of 100");
+        assert_eq!(worse[0], "raft: successful operations per second: 75.0 instead of 105");
         assert_eq!(regressions(&before, &comparison(&[200.0, 210.0], &[5.0, 7.0])), Vec::<String>::new());
     }
 

@@ -86,13 +86,15 @@ fn no_workload_accuses_a_protocol_under_faults() {
 
 /// Runs a workload on two replicas, each of which gets the changes of the other one after `lag`.
 fn run_on_lagging_replicas(workload: &mut Workload, lag: Duration) -> History {
-    let mut replicas: [(Store, VecDeque<(Time, CallId, Call)>); 2] = Default::default();
+    type Replica = (Store, VecDeque<(Time, CallId, Call)>);
+    let mut replicas: [Replica; 2] = Default::default();
     let mut serve = |now: Time, id: CallId, call: &Call| -> Outcome {
         let own = id.process.0 as usize % 2;
         replicas[1 - own].1.extend((!call.is_read()).then(|| (now + lag, id, call.clone())));
 
         let (store, changes) = &mut replicas[own];
-        while let Some((_, id, change)) = changes.pop_front_if(|(due, ..)| *due <= now) {
+        let due = changes.partition_point(|(due, ..)| *due <= now);
+        for (_, id, change) in changes.drain(..due) {
             store.apply(id, &change, None);
         }
         store.apply(id, call, None)
