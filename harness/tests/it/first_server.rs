@@ -85,9 +85,10 @@ fn files_with_the_line_ends_of_windows_work_or_are_named() {
 }
 
 #[test]
-#[ignore = "real: needs Python"]
+#[ignore = "real: needs Python and ptrace"]
 fn the_last_line_of_a_coloured_log_is_quoted_as_text() {
-    let ended = one_node("colours").expect(1, "test app.toml --on local --nemesis none --time-limit 3s");
+    let ended = one_node("colours")
+        .expect(1, "test app.toml --on sim --seed 1 --nemesis none --time-limit 1s --rate 30");
     assert!(ended.out.contains("last log line: FATAL wal: torn record"), "{}", ended.transcript());
 }
 

@@ -29,12 +29,12 @@ fn the_worker_of_a_slow_suite_is_accused_only_if_it_is_stuck() {
 }
 
 #[test]
-#[ignore = "real: needs Python and namespaces"]
-fn the_operations_of_a_run_repeat_its_stuck_worker() {
+#[ignore = "soak: shrinks a run of Python programs for three minutes"]
+fn soak_the_operations_of_a_run_repeat_its_stuck_worker() {
     let project = jobs();
     project.expect(1, &format!("{TEST} --workload jobs --nemesis kill:broker --set bug=gives-up"));
 
-    let shrunk = project.expect(1, "shrink store/latest --time-budget 20s");
+    let shrunk = project.expect(1, "shrink store/latest --time-budget 3m");
     assert!(shrunk.out.contains("left after"), "{}", shrunk.transcript());
     project.expect(1, "replay store/latest");
     assert_eq!(project.reports()["the worker takes jobs"]["verdict"], "invalid");
