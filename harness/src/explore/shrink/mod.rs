@@ -250,17 +250,12 @@ impl Search {
         if self.is_interrupted() {
             return "interrupted before the anomaly occurred again, so there is no smaller run".to_owned();
         }
-        if self.is_over() {
-            let runs = counted(self.runs, "run", "runs");
-            return format!(
-                "the time was up after {runs}, before the anomaly occurred again; raise --time-budget"
-            );
-        }
 
         // Only an enclosure records the programs of its run, too.
         let may = if self.target.is_enclosed { "repeats it exactly" } else { "may still repeat it" };
+        let late = if self.is_over() { ", after which --time-budget was used up" } else { "" };
         format!(
-            "the operations and faults of this run did not lead to the anomaly again in {}; `tribunal replay` {may}",
+            "the operations and faults of this run did not lead to the anomaly again in {}{late}; `tribunal replay` {may}",
             counted(self.runs, "run", "runs")
         )
     }
