@@ -100,8 +100,9 @@ impl Bank {
 /// Loses so many replies to writes of a client. The script fails if a fault is installed without its effect.
 fn lose_replies(client: &str, server: &str, rounds: usize) {
     let bank = Bank::with_server("db = 1", server);
+    // The clients are Debian's packages, which another Python on `PATH` does not find.
     let mut command =
-        bank.command(&format!("up db.toml --on netns -- python3 lost_replies.py {client} {rounds}"));
+        bank.command(&format!("up db.toml --on netns -- /usr/bin/python3 lost_replies.py {client} {rounds}"));
     let ended = bank.expect(0, &mut command, "counts: ");
 
     let counts = ended.out.lines().find_map(|line| line.strip_prefix("counts: ")).expect("the script counts");
