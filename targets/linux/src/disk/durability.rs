@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// How long a transaction of the journal stays open: `commit` in ext4(5).
-const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+pub const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// The age at which the kernel writes data back: the default of `vm.dirty_expire_centisecs`.
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 /// How often the age of data is checked.
@@ -78,6 +78,16 @@ pub enum SyncScope {
     Directory(u64),
     /// The whole disk.
     Everything,
+}
+
+impl SyncScope {
+    /// Returns the file or directory that it names.
+    pub fn file(self) -> Option<u64> {
+        match self {
+            SyncScope::Data(file) | SyncScope::File(file) | SyncScope::Directory(file) => Some(file),
+            SyncScope::Everything => None,
+        }
+    }
 }
 
 /// Something that the disk has to make durable.

@@ -346,7 +346,7 @@ impl Filesystem for LossyFilesystem {
         } else {
             Event::Written(Duration::ZERO)
         };
-        answer!(self, request, self.volume.write(number.0, offset, data, event), reply);
+        answer!(self, request, self.volume.write(number.0, offset, data.to_vec(), event), reply);
         reply.written(u32::try_from(data.len()).expect("the kernel writes at most a megabyte at once"));
     }
 

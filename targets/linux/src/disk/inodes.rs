@@ -12,6 +12,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 /// The kernel's inode number of the mounted directory.
 pub const ROOT: u64 = fuser::INodeNo::ROOT.0;
@@ -47,6 +48,8 @@ pub struct Inodes {
     device: u64,
     /// The id of the one mount in which files are looked up: other mounts inside it are not served.
     mount: u64,
+    /// Whether a write-back keeps the time of the last write, which only a mounted disk shows.
+    pub keeps_times: bool,
 }
 
 impl Inodes {
@@ -63,7 +66,7 @@ impl Inodes {
         let (number, device, mount) = (metadata.ino(), metadata.dev(), backing.mount_id()?);
         let root = Inode { paths: vec![PathBuf::new()], lookups: 1, ..Inode::default() };
         let (all, open) = (BTreeMap::from([(ROOT, root)]), BTreeMap::new());
-        Ok(Inodes { all, open, backing, root: number, device, mount })
+        Ok(Inodes { all, open, backing, root: number, device, mount, keeps_times: true })
     }
 
     /// Returns the inode with this number.
@@ -228,13 +231,15 @@ impl Inodes {
         self.all.iter().map(|(number, inode)| (*number, inode))
     }
 
-    /// Returns the unsynced changes of the file with this number, so that the caller can add some.
+    /// Returns the unsynced changes of the file with this number, so that the caller can add one that was made at `time`.
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn change(&mut self, number: u64) -> io::Result<&mut Unsynced> {
+    pub fn change(&mut self, number: u64, time: SystemTime) -> io::Result<&mut Unsynced> {
         let length = self.size(number)?;
-        Ok(self.get(number)?.unsynced.get_or_insert_with(|| Unsynced::new(length)))
+        let unsynced = self.get(number)?.unsynced.get_or_insert_with(|| Unsynced::new(length));
+        unsynced.changed = time;
+        Ok(unsynced)
     }
 
     /// Lets `write` move unsynced changes of the file with this number to the backing directory, if it has any.
@@ -249,14 +254,14 @@ impl Inodes {
         if self.all.get(&number).is_none_or(|inode| inode.unsynced.is_none()) {
             return Ok(());
         }
-        let file = self.open(number)?;
+        let (file, keeps_times) = (self.open(number)?, self.keeps_times);
         let inode = self.get(number)?;
         let Some(unsynced) = &mut inode.unsynced else { return Ok(()) };
 
         write(unsynced, &file)?;
         if unsynced.is_empty() {
             // Only the owner may, and the time is a detail.
-            let _foreign = file.set_modified(unsynced.changed);
+            let _foreign = keeps_times.then(|| file.set_modified(unsynced.changed));
             inode.unsynced = None;
             self.forget(number, 0);
         }

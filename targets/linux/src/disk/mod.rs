@@ -18,6 +18,7 @@
 //! its source, which names that process, and [`force_unmount`] removes it. The backing directory is then in the state after a
 //! power cut, except that all changes of names survive.
 
+mod backlog;
 mod corruption;
 mod durability;
 mod error;
@@ -56,6 +57,8 @@ pub use probe::{check_support, check_support_at, remove_probes};
 pub mod internal {
     pub use super::durability::DiskModel;
     pub use super::faults::PowerCut;
+    #[cfg(target_arch = "x86_64")]
+    pub use super::mirror::PendingSync;
     #[cfg(target_arch = "x86_64")]
     pub(crate) use super::mirror::{Change, FileId, Mirror, Occupied, Place, id_of};
     pub use super::whole_syncs::{sync_handler, sync_lossy_disk};

@@ -37,6 +37,8 @@ pub struct DirectoryEntry {
 pub struct Journal {
     names: NameDurability,
     changes: Vec<Change>,
+    /// How many changes were ever made.
+    made: u64,
     /// The directory with files that were removed, but not durably yet.
     attic: PathBuf,
     /// How many files were ever moved there.
@@ -79,6 +81,7 @@ impl Journal {
             _ => Ok(Journal {
                 names,
                 changes: Vec::new(),
+                made: 0,
                 attic: attic.to_owned(),
                 stored: 0,
                 removed: BTreeMap::new(),
@@ -89,6 +92,16 @@ impl Journal {
     /// Returns how many changes a power cut could undo.
     pub fn len(&self) -> usize {
         self.changes.len()
+    }
+
+    /// Returns how many changes were ever made.
+    pub fn made(&self) -> u64 {
+        self.made
+    }
+
+    /// Returns how many of the first `made` changes a power cut could undo.
+    pub fn unsynced_among(&self, made: u64) -> usize {
+        self.len().saturating_sub(self.made.saturating_sub(made) as usize)
     }
 
     /// Returns how many of the links of a file exist only so that their removal can be undone.
@@ -143,12 +156,13 @@ impl Journal {
         self.note(child, ChangeKind::Exchanged { from, to })
     }
 
-    /// Makes durable every change up to the last one that concerns the file or directory with this inode number.
+    /// Makes durable every change up to the last of the first `count` that concerns the file or directory with this inode
+    /// number.
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn sync(&mut self, number: u64) -> io::Result<()> {
-        let last = self.changes.iter().rposition(|change| change.concerns(number));
+    pub fn sync(&mut self, number: u64, count: usize) -> io::Result<()> {
+        let last = self.changes[..count].iter().rposition(|change| change.concerns(number));
         self.commit(last.map_or(0, |last| last + 1))
     }
 
@@ -193,6 +207,7 @@ impl Journal {
 
     fn note(&mut self, child: u64, what: ChangeKind) -> io::Result<()> {
         self.changes.push(Change { child, what });
+        self.made += 1;
         if self.names == NameDurability::Kept { self.commit(1) } else { Ok(()) }
     }
 

@@ -1,5 +1,6 @@
 //! The files of a lossy disk with their unsynced changes: makes durable what the rules say, and loses the rest in a power cut.
 
+use super::backlog::{Backlog, Barrier, Effect, Entry, Moment};
 use super::durability::{DiskModel, Durability, Event, Step, SyncScope};
 use super::faults::{DiskCounters, DiskFaults, PowerCut};
 use super::inodes::{Inodes, ROOT};
@@ -10,7 +11,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// After how many written bytes the memory for unsynced data is measured again.
 const MEASURE_EVERY: u64 = 16 << 20;
@@ -24,6 +25,9 @@ pub struct State {
     pub inodes: Inodes,
     pub names: Journal,
     pub rules: Durability,
+    pub backlog: Backlog,
+    /// The beginning of the current request.
+    moment: Moment,
     pub faults: DiskFaults,
     pub counters: DiskCounters,
     /// How many power cuts there were: a sync that began before the last one has no effect.
@@ -42,6 +46,15 @@ pub struct State {
     unmeasured: u64,
 }
 
+/// A sync that has begun. It has no effect if it is dropped.
+#[derive(Debug)]
+pub struct BegunSync {
+    scope: SyncScope,
+    barrier: Barrier,
+    /// The file in the backing directory. While it is open, no other file gets its number.
+    pub file: Arc<File>,
+}
+
 impl State {
     /// Returns the state of a disk that was just mounted over the directory `root`.
     pub fn new(root: &Path, names: NameDurability) -> io::Result<State> {
@@ -50,6 +63,8 @@ impl State {
             inodes: Inodes::new(&root)?,
             names: Journal::new(names, &names::attic_of(&root))?,
             rules: Durability::new(DiskModel::Posix),
+            backlog: Backlog::default(),
+            moment: Moment::default(),
             faults: DiskFaults::default(),
             counters: DiskCounters::default(),
             power_cuts: 0,
@@ -68,48 +83,106 @@ impl State {
 
     /// Reports to the rules what has happened to a file.
     pub fn record(&mut self, number: u64, event: Event) {
-        self.rules.record(number, event, self.now());
+        let _cannot_fail = self.submit(number, Effect::Record(event));
+    }
+
+    /// Lets the current request have an effect on a file, which the syncs that have begun do not cover.
+    pub fn submit(&mut self, number: u64, effect: Effect) -> io::Result<()> {
+        let entry = Entry { number, effect, moment: self.moment, changed: SystemTime::now() };
+        self.backlog.hold(entry).map_or(Ok(()), |entry| self.apply(entry))
+    }
+
+    fn apply(&mut self, Entry { number, effect, moment, changed }: Entry) -> io::Result<()> {
+        match effect {
+            Effect::Write { offset, data, is_direct } => {
+                self.inodes.change(number, changed)?.write(offset, &data);
+                if is_direct {
+                    self.inodes
+                        .write_back(number, |unsynced, file| unsynced.write_through(file, offset, &data))?;
+                }
+            }
+            Effect::Resize(size) => self.inodes.change(number, changed)?.resize(size),
+            Effect::Record(event) => self.rules.record(number, event, moment.time),
+            Effect::Forget(times) => {
+                if self.inodes.forget(number, times) {
+                    self.rules.forget(number);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies what the backlog has of the requests before the one with this number.
+    fn release(&mut self, before: u64) -> io::Result<()> {
+        while let Some(entry) = self.backlog.release(before) {
+            self.apply(entry).map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+
+    /// Applies the whole backlog, so that the inodes have all unsynced changes.
+    pub fn release_all(&mut self) -> io::Result<()> {
+        self.release(u64::MAX)
     }
 
     /// Makes durable what has become old enough. Doing so before every request and power cut has the effect of a timer.
-    pub fn catch_up(&mut self) -> io::Result<()> {
+    fn catch_up(&mut self) -> io::Result<()> {
+        let time = self.now();
+        self.moment = Moment { request: self.moment.request + 1, names: self.names.made(), time };
+        let first_held = self.backlog.first_held(time);
+        self.release(first_held)?;
+
         if self.is_off {
             return Ok(());
         }
-        let steps = self.rules.due(self.now());
+        let steps = self.rules.due(time);
         self.take(steps)
     }
 
-    /// Makes durable what a sync does.
-    pub fn sync(&mut self, scope: SyncScope) -> io::Result<()> {
+    /// Makes durable what a sync does, apart from the backlog.
+    fn sync(&mut self, scope: SyncScope) -> io::Result<()> {
         let steps = self.rules.sync(scope);
         self.take(steps)
     }
 
-    /// Makes durable what a program requests, which may need more than it names. Returns the file in the backing directory.
-    pub fn sync_requested(&mut self, scope: SyncScope) -> io::Result<Arc<File>> {
-        let (file, scope) = match scope {
-            SyncScope::Everything => (self.inodes.open(ROOT)?, scope),
-            SyncScope::File(number) | SyncScope::Directory(number) => (self.inodes.open(number)?, scope),
-            SyncScope::Data(number) => {
-                let file = self.inodes.open(number)?;
-                let allocates =
-                    self.inodes.get(number)?.unsynced.as_ref().is_some_and(|it| it.allocates(&file));
-                (file, if allocates { SyncScope::File(number) } else { scope })
-            }
+    /// Begins a sync, which covers the requests before the current one.
+    pub fn begin_sync(&mut self, scope: SyncScope) -> io::Result<BegunSync> {
+        let file = self.inodes.open(scope.file().unwrap_or(ROOT))?;
+        Ok(BegunSync { scope, barrier: self.backlog.raise(self.moment.request), file })
+    }
+
+    /// Makes durable what a sync covers, which may need more than it names. After a power cut it does nothing.
+    pub fn finish_sync(&mut self, BegunSync { scope, barrier, file }: BegunSync) -> io::Result<()> {
+        let Some(request) = self.backlog.position(&barrier) else { return Ok(()) };
+        self.release(request)?;
+
+        let Ok(inode) = self.inodes.get(scope.file().unwrap_or(ROOT)) else {
+            // The file was deleted meanwhile, and its data is gone. So a power cut must not bring its name back.
+            let steps = self.rules.commit().into_iter().chain([Step::Names]).collect();
+            return self.take(steps);
         };
-        self.sync(scope).map(|()| file)
+        let allocates = || inode.unsynced.as_ref().is_some_and(|unsynced| unsynced.allocates(&file));
+        match scope {
+            SyncScope::Data(number) if allocates() => self.sync(SyncScope::File(number)),
+            scope => self.sync(scope),
+        }
+    }
+
+    /// Returns the length of a file, as programs see it.
+    pub fn size(&mut self, number: u64) -> io::Result<u64> {
+        Ok(self.backlog.size(number, self.inodes.size(number)?))
     }
 
     /// Takes all steps that are possible, and returns the first error. No step may fail, so it has no error number.
     fn take(&mut self, steps: Vec<Step>) -> io::Result<()> {
         let mut result = Ok(());
         for step in steps {
+            let names = self.names.unsynced_among(self.backlog.released_names());
             result = result.and(match step {
                 Step::Data(number) => self.inodes.write_back(number, Unsynced::write_back),
                 Step::Length(number) => self.inodes.write_back(number, Unsynced::commit_length),
-                Step::Names => self.names.commit(self.names.len()),
-                Step::NamesOf(number) => self.names.sync(number),
+                Step::Names => self.names.commit(names),
+                Step::NamesOf(number) => self.names.sync(number, names),
             });
         }
         result.map_err(io::Error::other)
@@ -117,17 +190,29 @@ impl State {
 
     /// Makes everything durable, also what an earlier attempt has left.
     pub fn write_back(&mut self) -> io::Result<()> {
+        let released = self.release_all();
         self.rules.sync(SyncScope::Everything);
         let files = self.unsynced().map(|(number, _)| Step::Data(number)).collect();
-        self.take(files).and(self.names.close())
+        released.and(self.take(files)).and(self.names.close())
     }
 
     /// Adds a write to the unsynced changes of a file, and keeps the memory for those of all files within its limit.
-    pub fn write(&mut self, number: u64, offset: u64, data: &[u8], event: Event) -> io::Result<()> {
-        self.inodes.change(number)?.write(offset, data);
+    /// If it `is_direct`, it is durable as far as it overwrites durable data.
+    pub fn write(
+        &mut self,
+        number: u64,
+        offset: u64,
+        data: Vec<u8>,
+        event: Event,
+        is_direct: bool,
+    ) -> io::Result<()> {
+        if data.is_empty() {
+            return Ok(());
+        }
+        self.unmeasured += data.len() as u64;
+        self.submit(number, Effect::Write { offset, data, is_direct })?;
         self.record(number, event);
 
-        self.unmeasured += data.len() as u64;
         if self.unmeasured < MEASURE_EVERY || self.is_off {
             return Ok(());
         }
@@ -136,7 +221,7 @@ impl State {
         if bytes > self.rules.dirty_limit() { self.sync(SyncScope::Everything) } else { Ok(()) }
     }
 
-    /// Returns the unsynced changes of all files that have a name, with their numbers.
+    /// Returns the unsynced changes of all files that have a name, with their numbers, apart from the backlog.
     pub fn unsynced(&self) -> impl Iterator<Item = (u64, &Unsynced)> {
         let named = self.inodes.iter().filter(|(_, inode)| inode.path().is_some());
         named.filter_map(|(number, inode)| Some((number, inode.unsynced.as_ref()?)))
@@ -145,6 +230,9 @@ impl State {
     /// Loses the unsynced changes, or, with `rng`, a random part of them. Returns what was lost, and the directory entries
     /// that have changed.
     pub fn cut_power(&mut self, mut rng: Option<Rng>) -> io::Result<(PowerCut, Vec<DirectoryEntry>)> {
+        self.release_all()?;
+        self.backlog = Backlog::default();
+
         let model = self.rules.model();
         let mut cut =
             PowerCut { model, sees_syncs: std::mem::take(&mut self.sees_syncs), ..PowerCut::default() };

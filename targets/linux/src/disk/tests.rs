@@ -363,6 +363,33 @@ fn a_sync_is_slow_only_until_the_disk_is_repaired() {
 
 #[test]
 #[ignore = "real: needs root and FUSE"]
+fn a_slow_sync_does_not_cover_what_happens_meanwhile() {
+    let bench = Bench::new(NameDurability::Journaled);
+    let file = bench.write_synced("file", b"old");
+    let sync_delay = Duration::from_secs(24 * 3600);
+    bench.disk().set_time(Duration::ZERO);
+    bench.disk().set_faults(DiskFaults { sync_delay, ..DiskFaults::default() }).unwrap();
+    file.write_all_at(b"early", 0).unwrap();
+
+    std::thread::scope(|scope| {
+        // During a sync of one file, the kernel itself would hold back the writes to it.
+        let slow = scope.spawn(|| super::whole_syncs::sync_lossy_disk(&bench.path("")));
+        wait_until(|| bench.disk().counters().delayed_syncs == 1);
+        file.write_all_at(b"Y late", 4).unwrap();
+        fs::rename(bench.path("file"), bench.path("renamed")).unwrap();
+        assert_eq!(bench.content("renamed"), b"earlY late");
+        bench.disk().set_faults(DiskFaults::default()).unwrap();
+        slow.join().unwrap().unwrap();
+    });
+
+    drop(file);
+    bench.cut_power();
+    assert_eq!(bench.content("file"), b"early");
+    bench.end();
+}
+
+#[test]
+#[ignore = "real: needs root and FUSE"]
 fn writers_do_not_disturb_one_another() {
     let bench = Bench::new(NameDurability::Journaled);
     std::thread::scope(|scope| {

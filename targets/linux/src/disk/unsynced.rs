@@ -54,7 +54,6 @@ impl Unsynced {
         if end <= self.valid_until.next_multiple_of(PAGE) {
             self.journaled = self.journaled.max(end);
         }
-        self.changed = SystemTime::now();
     }
 
     /// Adds a new length of the file to the changes: the file is truncated, or extended with zeros.
@@ -63,7 +62,6 @@ impl Unsynced {
         self.is_truncated |= size < self.valid_until;
         self.valid_until = self.valid_until.min(size);
         (self.size, self.journaled) = (size, size);
-        self.changed = SystemTime::now();
     }
 
     /// Returns how many bytes were written and not synced.
@@ -103,6 +101,9 @@ impl Unsynced {
     pub fn write_back(&mut self, synced: &File) -> io::Result<()> {
         self.truncate(synced)?;
         self.written.iter().try_for_each(|(offset, piece)| synced.write_all_at(piece, offset))?;
+        if let Some((offset, piece)) = self.written.iter().last() {
+            self.valid_until = self.valid_until.max(offset + piece.len() as u64);
+        }
         (self.written, self.journaled) = (Extents::default(), self.size);
         self.commit_length(synced)
     }
@@ -264,7 +265,7 @@ pub fn read_plain(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>
 }
 
 /// Fills `buffer`, with zeros after the end of the file.
-fn read_at(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+pub fn read_at(file: &File, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
     let mut done = 0;
     while done < buffer.len() {
         match file.read_at(&mut buffer[done..], offset + done as u64) {

@@ -1,5 +1,6 @@
 //! The effect of each request to a lossy disk, independent of the FUSE protocol.
 
+use super::backlog::Effect;
 use super::durability::{DiskModel, Durability, Event, SyncScope};
 use super::faults::{DiskCounters, DiskFaults, PowerCut};
 use super::handle::Handle;
@@ -9,12 +10,13 @@ use super::names::{self, DirectoryEntry, NameDurability};
 use super::state::State;
 use super::unsynced::{Unsynced, read_plain};
 use history::Rng;
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, lchown};
 use std::path::Path;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 /// The longest file of ext4 with blocks of 4 KiB.
@@ -140,10 +142,7 @@ impl Volume {
 
     /// Drops `times` references of the kernel to the inode with this number.
     pub fn forget(&self, number: u64, times: u64) {
-        let mut state = self.state();
-        if state.inodes.forget(number, times) {
-            state.rules.forget(number);
-        }
+        let _recorded = self.serve(|state| state.submit(number, Effect::Forget(times)));
     }
 
     /// Returns the attributes of the file with this inode number, such as its length and owner.
@@ -157,7 +156,7 @@ impl Volume {
         self.serve(|state| {
             if let Some(size) = changes.size {
                 check_write(state, number, size)?;
-                state.inodes.change(number)?.resize(size);
+                state.submit(number, Effect::Resize(size))?;
                 state.record(number, Event::Truncated(size));
             }
 
@@ -171,10 +170,9 @@ impl Volume {
             if changes.accessed.is_some() || changes.written.is_some() {
                 kernel::set_times(&handle.path(), changes.accessed, changes.written)?;
             }
-            if let (Some(unsynced), Some(written)) =
-                (&mut state.inodes.get(number)?.unsynced, changes.written)
-            {
-                unsynced.changed = written;
+            if let Some(written) = changes.written {
+                state.inodes.get(number)?.unsynced.iter_mut().for_each(|unsynced| unsynced.changed = written);
+                state.backlog.set_changed(number, written);
             }
 
             state.record(number, Event::Touched);
@@ -347,26 +345,23 @@ impl Volume {
                 return Err(state.inject(libc::EIO));
             }
             let file = state.inodes.open(number)?;
-            match &state.inodes.get(number)?.unsynced {
+            let mut data = match &state.inodes.get(number)?.unsynced {
                 Some(unsynced) => unsynced.read(&file, offset, length),
                 None => read_plain(&file, offset, length),
-            }
+            }?;
+            state.backlog.overlay(number, offset, length, &mut data);
+            Ok(data)
         })
     }
 
     /// Writes `data` at `offset` to the file with this inode number. `event` says in which way.
-    pub fn write(&self, number: u64, offset: u64, data: &[u8], event: Event) -> io::Result<()> {
+    pub fn write(&self, number: u64, offset: u64, data: Vec<u8>, event: Event) -> io::Result<()> {
         self.serve(|state| {
             state.counters.writes += 1;
             check_write(state, number, offset.saturating_add(data.len() as u64))?;
-            state.write(number, offset, data, event)?;
-
-            if event == Event::WrittenDirectly && state.rules.model() == DiskModel::Ext4 && !state.is_off {
-                state
-                    .inodes
-                    .write_back(number, |unsynced, file| unsynced.write_through(file, offset, data))?;
-            }
-            Ok(())
+            let is_direct =
+                event == Event::WrittenDirectly && state.rules.model() == DiskModel::Ext4 && !state.is_off;
+            state.write(number, offset, data, event, is_direct)
         })
     }
 
@@ -381,21 +376,17 @@ impl Volume {
     ) -> io::Result<()> {
         const PIECE: u64 = 1 << 20;
         self.serve(|state| {
-            let size = state.inodes.size(number)?;
+            let size = state.size(number)?;
             // Erasing alone needs no space.
             check_write(state, number, if zeroes && !extends { 0 } else { range.end })?;
 
             let end = if zeroes { range.end.min(size) } else { 0 };
             for offset in (range.start..end).step_by(PIECE as usize) {
-                state.write(
-                    number,
-                    offset,
-                    &vec![0; PIECE.min(end - offset) as usize],
-                    Event::WrittenDirectly,
-                )?;
+                let zeros = vec![0; PIECE.min(end - offset) as usize];
+                state.write(number, offset, zeros, Event::WrittenDirectly, false)?;
             }
             if extends && range.end > size {
-                state.inodes.change(number)?.resize(range.end);
+                state.submit(number, Effect::Resize(range.end))?;
                 state.record(number, Event::Allocated);
             }
             Ok(())
@@ -413,9 +404,12 @@ impl Volume {
         self.state().power_cuts
     }
 
-    /// Makes changes durable, after the delay of a slow disk. It fails if the power is cut before.
+    /// Makes the changes so far durable, after the delay of a slow disk. It fails if the power is cut before.
     pub fn sync(&self, request: SyncRequest) -> io::Result<()> {
         let mut state = self.state();
+        let begun = state.guarded(|state| state.begin_sync(request.scope))?;
+        let file = Arc::clone(&begun.file);
+
         let (delay, has_power) =
             (state.faults.sync_delay, |state: &State| state.power_cuts == request.power_cuts);
         if !delay.is_zero() {
@@ -435,11 +429,11 @@ impl Volume {
             return Err(errno(libc::EIO));
         }
 
-        let file = state.guarded(|state| {
+        state.guarded(|state| {
             if state.faults.fail_syncs && request.can_fail {
                 return Err(state.inject(libc::EIO));
             }
-            state.sync_requested(request.scope)
+            state.finish_sync(begun)
         })?;
 
         // Without the lock, so that other requests go on. It takes as long as a sync of the machine's own disk.
@@ -508,12 +502,17 @@ impl Volume {
     /// Returns counts of all requests to the disk so far, and of the data that is not synced now.
     pub fn counters(&self) -> DiskCounters {
         let state = self.state();
-        let mut counters = DiskCounters { unsynced_names: state.names.len() as u64, ..state.counters };
-        for (_, unsynced) in state.unsynced() {
-            counters.unsynced_files += 1;
-            counters.unsynced_bytes += unsynced.bytes();
+        let mut bytes: BTreeMap<u64, u64> =
+            state.unsynced().map(|(number, unsynced)| (number, unsynced.bytes())).collect();
+        for (entry, written) in state.backlog.edits() {
+            *bytes.entry(entry.number).or_default() += written;
         }
-        counters
+        DiskCounters {
+            unsynced_files: bytes.len() as u64,
+            unsynced_bytes: bytes.values().sum(),
+            unsynced_names: state.names.len() as u64,
+            ..state.counters
+        }
     }
 
     /// Returns the numbers of all inodes that the kernel may have cached, or `only_mappable` ones, so that the caller can
@@ -543,7 +542,8 @@ fn attributes(state: &mut State, number: u64) -> io::Result<Attributes> {
         removed => durable.nlink().saturating_sub(removed),
     };
     let unsynced = state.inodes.get(number)?.unsynced.as_ref();
-    let (size, changed) = (unsynced.map_or(durable.len(), |it| it.size), unsynced.map(|it| it.changed));
+    let size = state.backlog.size(number, unsynced.map_or(durable.len(), |it| it.size));
+    let changed = state.backlog.changed(number).or(unsynced.map(|it| it.changed));
     Ok(Attributes { number, durable, size, links, changed })
 }
 
@@ -552,7 +552,9 @@ fn check_write(state: &mut State, number: u64, end: u64) -> io::Result<()> {
     if end > MAX_LENGTH {
         return Err(errno(libc::EFBIG));
     }
-    let grows = end > state.inodes.size(number)?;
+    // A stale file must fail now, and not when its write leaves the backlog.
+    state.inodes.open(number)?;
+    let grows = state.faults.full && end > state.size(number)?;
     state.writable(grows)
 }
 
@@ -569,7 +571,11 @@ fn record_removal(state: &mut State, number: u64, place: &DirectoryEntry, handle
     state.record(number, Event::Touched);
     let has_unknown_name = state.inodes.unlink(number, place, handle) && attributes(state, number)?.links > 0;
     // Without a known name, the file could not be found for a later write-back.
-    if has_unknown_name { state.inodes.write_back(number, Unsynced::write_back) } else { Ok(()) }
+    if has_unknown_name {
+        state.release_all()?;
+        state.inodes.write_back(number, Unsynced::write_back)?;
+    }
+    Ok(())
 }
 
 /// Returns whether SIGKILL is pending for a thread, or the thread is gone (proc_pid_status(5)).

@@ -1,0 +1,90 @@
+//! What system calls do to ordinary files.
+
+use crate::disk::volume::Occupied;
+use std::ffi::OsString;
+use std::fs::{File, Metadata};
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+/// The device and the inode number of an ordinary file.
+pub type FileId = (u64, u64);
+
+pub fn id_of(metadata: &Metadata) -> FileId {
+    (metadata.dev(), metadata.ino())
+}
+
+/// A name in an ordinary directory.
+#[derive(Debug)]
+pub struct Place {
+    pub directory: FileId,
+    pub name: OsString,
+    /// A path by which this process finds it.
+    pub path: PathBuf,
+    /// What had this name before the change.
+    pub before: Option<Metadata>,
+    /// Keeps `path` valid.
+    pub _handle: File,
+}
+
+/// What a system call does to files.
+#[derive(Debug)]
+pub enum Change {
+    /// The data in this range is written. `is_direct` stands for `O_DIRECT`.
+    Write {
+        file: Metadata,
+        path: PathBuf,
+        range: Range<u64>,
+        is_direct: bool,
+    },
+    Resize {
+        file: Metadata,
+        length: u64,
+    },
+    Allocate {
+        file: Metadata,
+        range: Range<u64>,
+        zeroes: bool,
+        extends: bool,
+    },
+    /// A file of any type is made.
+    Create(Place),
+    Link {
+        file: Metadata,
+        to: Place,
+    },
+    Remove(Place),
+    Rename {
+        from: Place,
+        to: Place,
+        occupied: Occupied,
+    },
+}
+
+impl Change {
+    /// Returns the files whose contents change, which are directories for changes of names.
+    pub fn subjects(&self) -> Vec<FileId> {
+        match self {
+            Change::Write { file, .. } | Change::Resize { file, .. } | Change::Allocate { file, .. } => {
+                vec![id_of(file)]
+            }
+            Change::Create(place) | Change::Remove(place) | Change::Link { to: place, .. } => {
+                vec![place.directory]
+            }
+            Change::Rename { from, to, .. } => vec![from.directory, to.directory],
+        }
+    }
+
+    /// Returns the file that loses its last name, if one does.
+    pub fn deleted(&self) -> Option<FileId> {
+        let before = match self {
+            Change::Remove(place) => place.before.as_ref(),
+            Change::Rename { from, to, occupied: Occupied::Replace } => to
+                .before
+                .as_ref()
+                .filter(|to| from.before.as_ref().is_none_or(|from| id_of(from) != id_of(to))),
+            _ => None,
+        };
+        before.filter(|file| file.is_dir() || file.nlink() == 1).map(id_of)
+    }
+}

@@ -1,0 +1,348 @@
+//! A lossy disk without a mount, for programs whose system calls are traced.
+//!
+//! The programs work on ordinary files. Each change is repeated on a [`Volume`] over a second directory, which therefore has what
+//! is durable, by the rules of the mounted disk. After a power cut, the ordinary files are made equal to those.
+
+mod change;
+mod copies;
+mod restoration;
+#[cfg(test)]
+mod tests;
+
+use super::durability::{DiskModel, Event, SyncScope};
+use super::faults::{DiskCounters, DiskFaults, PowerCut};
+use super::inodes::ROOT;
+use super::mappings::COLLECT_INTERVAL;
+use super::names::{NameDurability, attic_of};
+use super::state::{BegunSync, State};
+use super::unsynced::{read_at, read_plain};
+use super::volume::{AttributeChanges, NewFileAttributes, Volume};
+use copies::{CHUNK, PAGE, SavedAttributes, copy_contents, data_chunks, make_like, readable};
+use history::Rng;
+use restoration::Restoration;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+pub use super::volume::Occupied;
+pub use change::{Change, FileId, Place, id_of};
+
+/// How many ordinary files are kept open for their next write.
+const OPEN_FILES: usize = 32;
+
+/// A sync that has begun. It has no effect unless its disk finishes it before the next power cut.
+#[derive(Debug)]
+pub struct PendingSync(Option<BegunSync>);
+
+/// What the volume has for an ordinary file.
+#[derive(Debug, Clone, Copy)]
+struct Twin {
+    number: u64,
+    is_directory: bool,
+}
+
+/// The disk of one node.
+#[derive(Debug)]
+pub struct Mirror {
+    pub faults: DiskFaults,
+    pub counters: DiskCounters,
+    ordinary: PathBuf,
+    durable: PathBuf,
+    volume: Volume,
+    /// The twin of each ordinary file. Files without one, such as bound sockets, are left as they are.
+    twins: BTreeMap<FileId, Twin>,
+    /// The attributes of deleted files, which a power cut may bring back, by their numbers.
+    deleted: BTreeMap<u64, SavedAttributes>,
+    /// What [`Mirror::set_date`] has got, by the numbers of the files.
+    dates: BTreeMap<u64, u64>,
+    /// Some ordinary files that were written recently, by their numbers.
+    open: BTreeMap<u64, File>,
+    /// The ordinary files that programs have mapped for writing, by their numbers.
+    mapped: BTreeMap<u64, File>,
+    now: Duration,
+    collected_at: Duration,
+}
+
+impl Mirror {
+    /// Returns the disk for a directory, whose contents count as durable. Its durable state is kept beside that, until this is
+    /// dropped.
+    pub fn new(ordinary: &Path) -> io::Result<Mirror> {
+        let durable = ordinary.with_extension("durable");
+        fs::create_dir(&durable)?;
+        let mut mirror = Mirror {
+            faults: DiskFaults::default(),
+            counters: DiskCounters::default(),
+            ordinary: ordinary.to_owned(),
+            volume: volume_over(&durable, Duration::ZERO)?,
+            durable,
+            twins: BTreeMap::from([(
+                id_of(&ordinary.metadata()?),
+                Twin { number: ROOT, is_directory: true },
+            )]),
+            deleted: BTreeMap::new(),
+            dates: BTreeMap::new(),
+            open: BTreeMap::new(),
+            mapped: BTreeMap::new(),
+            now: Duration::ZERO,
+            collected_at: Duration::ZERO,
+        };
+
+        mirror.adopt(ROOT, ordinary)?;
+        mirror.set_model(DiskModel::default())?;
+        Ok(mirror)
+    }
+
+    /// Gives a twin to all that the ordinary directory with this number contains.
+    fn adopt(&mut self, directory: u64, path: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            let (name, path, metadata) = (entry.file_name(), entry.path(), entry.metadata()?);
+            if let Some(number) = self.number(id_of(&metadata)) {
+                self.volume.link(number, directory, &name)?;
+                continue;
+            }
+
+            let number = self.create(directory, &name, &path)?;
+            if metadata.is_dir() {
+                self.adopt(number, &path)?;
+            } else if metadata.is_file() {
+                copy_contents(&readable(&path)?, &*self.volume.state().inodes.open(number)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn set_model(&mut self, model: DiskModel) -> io::Result<()> {
+        self.volume.set_model(model)
+    }
+
+    /// Sets the time by which data ages.
+    pub fn set_time(&mut self, now: Duration) -> io::Result<()> {
+        (self.now, self.volume.state().stopped) = (now, Some(now));
+        if now < self.collected_at + COLLECT_INTERVAL {
+            return Ok(());
+        }
+        self.collect_all()
+    }
+
+    pub fn has(&self, file: FileId) -> bool {
+        self.twins.contains_key(&file)
+    }
+
+    fn number(&self, file: FileId) -> Option<u64> {
+        self.twins.get(&file).map(|twin| twin.number)
+    }
+
+    /// Keeps the virtual time of the last change of a file. Unlike its [`FileId`], this outlasts a power cut.
+    pub fn set_date(&mut self, file: FileId, date: u64) {
+        self.dates.extend(self.number(file).map(|number| (number, date)));
+    }
+
+    /// Returns what [`Mirror::set_date`] has got last for a file.
+    pub fn date(&self, file: FileId) -> Option<u64> {
+        self.dates.get(&self.number(file)?).copied()
+    }
+
+    /// Returns the path of a file, relative to the disk.
+    pub fn path_of(&self, file: FileId) -> Option<PathBuf> {
+        Some(self.volume.state().inodes.get(self.number(file)?).ok()?.path()?.to_owned())
+    }
+
+    /// Returns the counts of its requests, and of what is not synced now.
+    pub fn all_counters(&self) -> DiskCounters {
+        let DiskCounters { unsynced_files, unsynced_bytes, unsynced_names, .. } = self.volume.counters();
+        DiskCounters { unsynced_files, unsynced_bytes, unsynced_names, ..self.counters }
+    }
+
+    /// Returns the error number with which the faults refuse a change, if they do. It must be called before the kernel makes
+    /// the change, which may take the attributes of a file with it.
+    pub fn refusal(&mut self, change: &Change) -> Option<i32> {
+        let grows = match change {
+            Change::Write { file, range, .. } | Change::Allocate { file, range, .. } => {
+                range.end > file.len()
+            }
+            Change::Resize { file, length } => *length > file.len(),
+            Change::Create(_) | Change::Link { .. } => true,
+            Change::Remove(place) | Change::Rename { to: place, .. } => {
+                let number = self.number(change.deleted()?)?;
+                self.deleted.insert(number, SavedAttributes::of(&place.path, place.before.as_ref()?));
+                return None;
+            }
+        };
+        self.counters.writes += u64::from(matches!(change, Change::Write { .. }));
+
+        let error = self.faults.error_of_write(grows)?;
+        self.counters.errors += 1;
+        Some(error)
+    }
+
+    /// Repeats a change that the kernel has made.
+    pub fn repeat(&mut self, change: &Change) -> io::Result<()> {
+        let number = |file: FileId| self.number(file);
+        let is_known = |place: &Place| place.before.as_ref().is_some_and(|file| self.has(id_of(file)));
+        let Some(subject) = number(change.subjects()[0]) else { return Ok(()) };
+
+        match change {
+            Change::Write { path, range, is_direct, .. } => {
+                let data = self.read_ordinary(subject, path, range)?;
+                let event = if *is_direct { Event::WrittenDirectly } else { Event::Written(Duration::ZERO) };
+                self.volume.write(subject, range.start, data, event)?;
+            }
+            Change::Resize { length, .. } => {
+                self.volume
+                    .change(subject, AttributeChanges { size: Some(*length), ..Default::default() })?;
+            }
+            Change::Allocate { range, zeroes, extends, .. } => {
+                self.volume.allocate(subject, range.clone(), *zeroes, *extends)?;
+            }
+            Change::Create(place) => self.create(subject, &place.name, &place.path).map(drop)?,
+            Change::Link { file, to } => {
+                number(id_of(file)).map(|file| self.volume.link(file, subject, &to.name)).transpose()?;
+            }
+            Change::Remove(place) if is_known(place) => self.volume.remove(subject, &place.name)?,
+            Change::Rename { from, to, occupied } if is_known(from) => {
+                let target = number(to.directory).ok_or(io::ErrorKind::CrossesDevices)?;
+                self.volume.rename((subject, &from.name), (target, &to.name), *occupied)?;
+            }
+            Change::Rename { to, .. } if is_known(to) => {
+                number(to.directory).map(|directory| self.volume.remove(directory, &to.name)).transpose()?;
+            }
+            Change::Remove(_) | Change::Rename { .. } => {}
+        }
+
+        if let Some(Twin { number, .. }) = change.deleted().and_then(|file| self.twins.remove(&file)) {
+            self.open.remove(&number);
+            self.mapped.remove(&number);
+            self.volume.forget(number, u64::MAX);
+        }
+        Ok(())
+    }
+
+    fn read_ordinary(&mut self, number: u64, path: &Path, range: &Range<u64>) -> io::Result<Vec<u8>> {
+        if self.open.len() > OPEN_FILES {
+            self.open.clear();
+        }
+        let file = match self.open.entry(number) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(closed) => closed.insert(readable(path)?),
+        };
+
+        let mut data = vec![0; (range.end - range.start) as usize];
+        read_at(file, range.start, &mut data).map(|()| data)
+    }
+
+    /// Makes an empty twin of the ordinary file at `path`, and returns its number.
+    fn create(&mut self, directory: u64, name: &OsStr, path: &Path) -> io::Result<u64> {
+        let made = fs::symlink_metadata(path)?;
+        let mode = made.mode() | if made.is_dir() { 0o700 } else { 0o600 };
+        let attributes = NewFileAttributes { uid: made.uid(), gid: made.gid(), mode };
+        let number =
+            self.volume.make(directory, name, attributes, |twin| make_like(path, &made, twin))?.number;
+
+        // An earlier file may have had the number.
+        self.deleted.remove(&number);
+        self.dates.remove(&number);
+        self.twins.insert(id_of(&made), Twin { number, is_directory: made.is_dir() });
+        Ok(number)
+    }
+
+    /// Records that a descriptor of a file is closed.
+    pub fn close(&mut self, file: FileId) {
+        self.number(file).into_iter().for_each(|number| self.volume.release(number, false));
+    }
+
+    /// Records that a program can change the file at `path` through memory from now on.
+    pub fn map(&mut self, file: FileId, path: &Path) -> io::Result<()> {
+        let Some(number) = self.number(file) else { return Ok(()) };
+        self.mapped.insert(number, readable(path)?);
+        Ok(())
+    }
+
+    /// Repeats what programs have changed in a file through memory.
+    fn collect(&self, number: u64) -> io::Result<()> {
+        let Some(file) = self.mapped.get(&number) else { return Ok(()) };
+        let event = Event::Written(self.now - self.collected_at);
+
+        for offset in data_chunks(file)? {
+            let (new, old) = (read_plain(file, offset, CHUNK)?, self.volume.read(number, offset, CHUNK)?);
+            let pages = new.chunks(PAGE).zip(old.chunks(PAGE)).zip((offset..).step_by(PAGE));
+            for ((page, _), offset) in pages.filter(|((new, old), _)| new != old) {
+                self.volume.write(number, offset, page.to_vec(), event)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn collect_all(&mut self) -> io::Result<()> {
+        self.mapped.keys().try_for_each(|number| self.collect(*number))?;
+        self.collected_at = self.now;
+        Ok(())
+    }
+
+    /// Makes a file durable, or with `None` the whole disk. `is_data_only` stands for fdatasync(2).
+    pub fn sync(&mut self, file: Option<FileId>, is_data_only: bool) -> io::Result<()> {
+        let sync = self.begin_sync(file, is_data_only)?;
+        self.finish_sync(sync)
+    }
+
+    /// Begins what [`Mirror::sync`] does. The sync covers the changes so far, and makes nothing durable yet.
+    pub fn begin_sync(&mut self, file: Option<FileId>, is_data_only: bool) -> io::Result<PendingSync> {
+        let scope = match file.map(|file| self.twins.get(&file)) {
+            None => SyncScope::Everything,
+            Some(None) => return Ok(PendingSync(None)),
+            Some(Some(twin)) if twin.is_directory => SyncScope::Directory(twin.number),
+            Some(Some(twin)) if is_data_only => SyncScope::Data(twin.number),
+            Some(Some(twin)) => SyncScope::File(twin.number),
+        };
+
+        match scope.file() {
+            Some(number) => self.collect(number)?,
+            None => self.collect_all()?,
+        }
+        Ok(PendingSync(Some(self.volume.state().guarded(|state| state.begin_sync(scope))?)))
+    }
+
+    /// Makes durable what a sync covers. Syncs may finish in any order.
+    pub fn finish_sync(&mut self, sync: PendingSync) -> io::Result<()> {
+        sync.0.map_or(Ok(()), |sync| self.volume.state().guarded(|state| state.finish_sync(sync)))
+    }
+
+    /// Loses the unsynced changes or, with a seed, a random part of them. The programs of the node must be gone.
+    pub fn cut_power(&mut self, tear: Option<u64>) -> io::Result<PowerCut> {
+        self.collect_all()?;
+        self.mapped.clear();
+        self.open.clear();
+        self.volume.state().guarded(State::release_all)?;
+
+        let changed = self.volume.state().unsynced().map(|(number, _)| number).collect();
+        let (cut, _) = self.volume.lose(tear.map(Rng::new))?;
+        self.volume = volume_over(&self.durable, self.now)?;
+        self.volume.set_model(cut.model)?;
+
+        let attributes = std::mem::take(&mut self.deleted);
+        self.twins = Restoration::run(self, changed, attributes)?;
+        Ok(PowerCut { sees_syncs: true, ..cut })
+    }
+}
+
+impl Drop for Mirror {
+    fn drop(&mut self) {
+        for directory in [attic_of(&self.durable), self.durable.clone()] {
+            let _missing = fs::remove_dir_all(directory);
+        }
+    }
+}
+
+/// Returns a volume over the directory `durable`, with a clock that stands at `now`.
+fn volume_over(durable: &Path, now: Duration) -> io::Result<Volume> {
+    let volume = Volume::new(durable, NameDurability::Journaled)?;
+    volume.state().stopped = Some(now);
+    volume.state().inodes.keeps_times = false;
+    Ok(volume)
+}
