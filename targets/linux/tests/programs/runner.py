@@ -1,8 +1,12 @@
-"""Runs all programs of a file, each in a process and a directory of its own, and prints their outputs."""
+"""Runs the programs of a file, each in a process and a directory of its own, and prints their outputs.
+
+Arguments select programs by their names.
+"""
 
 import errno
 import os
 import select
+import signal
 import socket
 import sys
 import threading
@@ -10,6 +14,8 @@ import time
 import traceback
 
 PROGRAMS = {}
+# A program that hangs is killed after so many seconds, so that it does not hide the others. Only real time depends on the load.
+PATIENCE = 10 if "TRIBUNAL_SIMULATED" in os.environ else 200
 
 
 def program(function):
@@ -35,6 +41,44 @@ def later(function, *arguments):
     return thread
 
 
+def forked(function, *arguments):
+    """Calls a function in a new process, and returns the id of that."""
+    if child := os.fork():
+        return child
+    try:
+        function(*arguments)
+    except BaseException:
+        traceback.print_exc(file=sys.stdout)
+        raise
+    finally:
+        os._exit(0)
+
+
+def exit_code(child):
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+
+
+def wait_until(condition):
+    while not condition():
+        time.sleep(0.005)
+
+
+def lasts(seconds, function, *arguments):
+    """Returns the result of a call, and whether it has taken at least this time."""
+    begin = time.monotonic()
+    return function(*arguments), time.monotonic() - begin >= seconds
+
+
+def interrupted(function, *arguments, restart=False):
+    """Returns the result of a call during which signals keep arriving. A single one could come before the call."""
+    signal.signal(signal.SIGALRM, lambda *_: None)
+    signal.siginterrupt(signal.SIGALRM, not restart)
+    signal.setitimer(signal.ITIMER_REAL, 0.02, 0.02)
+    result = function(*arguments)
+    signal.setitimer(signal.ITIMER_REAL, 0)
+    return result
+
+
 def events(descriptor):
     """Returns what `poll` reports."""
     names = ["POLLIN", "POLLOUT", "POLLERR", "POLLHUP", "POLLRDHUP"]
@@ -53,23 +97,20 @@ def pair():
         return socket.create_connection(server.getsockname()), server.accept()[0]
 
 
-def start(name):
-    os.mkdir(name)
-    if child := os.fork():
-        return child
+def run(name):
+    signal.signal(signal.SIGALRM, signal.SIG_DFL)
     os.dup2(os.open(f"{name}.out", os.O_WRONLY | os.O_CREAT), 1)
+    os.mkdir(name)
     os.chdir(name)
-    try:
-        PROGRAMS[name]()
-    except BaseException:
-        traceback.print_exc(file=sys.stdout)
-        raise
-    finally:
-        os._exit(0)
+    PROGRAMS[name]()
 
 
 def main():
-    for name in PROGRAMS:
-        status = os.waitpid(start(name), 0)[1]
+    for name in [name for name in sys.argv[1:] if name] or PROGRAMS:
+        child = forked(run, name)
+        signal.signal(signal.SIGALRM, lambda *_, child=child: os.kill(child, signal.SIGKILL))
+        signal.alarm(PATIENCE)
+        status = os.waitpid(child, 0)[1]
+        signal.alarm(0)
         with open(f"{name}.out") as output:
             print(f"## {name}\n{output.read()}{f'status {status}' if status else ''}")

@@ -8,13 +8,27 @@ import select
 import signal
 import socket
 import struct
+import termios
 import threading
 import urllib.request
 from socket import AF_INET, AF_INET6, IPPROTO_IPV6, IPPROTO_TCP, SOCK_DGRAM, SOL_SOCKET
 
-from runner import attempt, events, later, listener, main, pair, program, settle
+from raw import call, packed, room, text, timeval, vector
+from runner import (
+    attempt,
+    events,
+    interrupted,
+    later,
+    listener,
+    main,
+    pair,
+    program,
+    settle,
+    wait_until,
+)
 
 LARGE = bytes(range(251)) * 40_000
+MSG_WAITFORONE = 0x10000
 
 
 def unused_address():
@@ -518,6 +532,125 @@ def a_server_with_an_event_loop():
         print(await asyncio.gather(*(ask(address, b"text %d" % number) for number in range(8))))
 
     asyncio.run(both())
+
+
+@program
+def a_listener_that_is_shut_down_refuses_and_can_listen_again():
+    server = socket.create_server(unused_address())
+    server.shutdown(socket.SHUT_WR)
+    waiting = socket.create_connection(server.getsockname())
+    select.select([server], [], [])
+    server.shutdown(socket.SHUT_RD)
+    print(attempt(server.accept), attempt(waiting.recv, 1), attempt(socket.socket().connect, server.getsockname()))
+    server.listen()
+    print(events(server), socket.create_connection(server.getsockname()).getsockname() == server.accept()[1])
+
+
+@program
+def both_calls_accept():
+    server = listener()
+    _clients = [socket.create_connection(server.getsockname()) for _ in range(2)]
+    print(call("accept4", server.fileno(), None, None, 1))
+    for name in ["accept", "accept4"]:
+        length = packed("i", 4)
+        accepted = call(name, server.fileno(), room(4), length, socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+        print(length.raw, os.get_blocking(accepted), os.get_inheritable(accepted))
+
+
+@program
+def a_read_with_a_time_limit_never_restarts():
+    a, b = pair()
+    receive = ("recvfrom", a.fileno(), room(9), 9)
+    print(interrupted(call, *receive))
+    later(b.send, b"x")
+    print(interrupted(call, *receive, restart=True))
+    a.setsockopt(SOL_SOCKET, socket.SO_RCVTIMEO, timeval(500))
+    print(interrupted(call, *receive, restart=True))
+
+
+@program
+def neither_an_end_nor_a_reset_is_an_exception():
+    for end in [socket.socket.close, reset]:
+        a, b = pair()
+        later(end, b)
+        print([len(it) for it in select.select([a], [], [a])], select.select([], [], [a], 0.02))
+
+
+@program
+def a_connection_takes_many_small_writes():
+    a, b = pair()
+    a.setblocking(False)
+    print({attempt(a.send, b"seven b") for _ in range(1_500)}, a.close(), len(read_all(b)))
+
+
+def unread(end):
+    count = room(4)
+    return call("ioctl", end.fileno(), termios.FIONREAD, count) or struct.unpack("i", count)[0]
+
+
+@program
+def sockets_count_what_is_unread():
+    (a, b), (sender, receiver, address) = pair(), datagrams()
+    print(unread(b), unread(receiver), unread(listener()), unread(socket.socket()))
+    for data in [b"three", b"and more"]:
+        a.send(data)
+        sender.sendto(data, address)
+    wait_until(lambda: unread(b) == 13 and unread(receiver))
+    print(unread(receiver), receiver.recv(1), b.recv(1), unread(b))
+
+
+def move_messages(name, end, buffers, flags=0):
+    """Returns the length of each message that `sendmmsg` or `recvmmsg` has moved."""
+    headers = packed("16xPN32x" * len(buffers), *(field for it in buffers for field in (vector(it), 1)))
+    count = call(name, end.fileno(), headers, len(buffers), flags)
+    return count if isinstance(count, str) else struct.unpack_from("56xI4x" * count, headers)
+
+
+@program
+def several_datagrams_are_moved_at_once():
+    sender, receiver, address = datagrams()
+    sender.connect(address)
+    buffers = [room(4) for _ in range(3)]
+    for flags in [socket.MSG_DONTWAIT, MSG_WAITFORONE]:
+        print(move_messages("sendmmsg", sender, [text(b"x" * size) for size in [1, 2, 3, 4, 5, 70_000, 6]]))
+        settle()
+        print([move_messages("recvmmsg", receiver, buffers, it) for it in [flags, flags, socket.MSG_DONTWAIT]])
+    sender.send(b"a")
+    later(move_messages, "sendmmsg", sender, [text(b"bb"), text(b"ccc")])
+    print(move_messages("recvmmsg", receiver, buffers), [it.raw for it in buffers])
+
+
+@program
+def several_messages_are_moved_through_a_connection():
+    for a, b in [pair(), socket.socketpair()]:
+        print(move_messages("sendmmsg", a, [text(b"abc"), text(b"d")]))
+        later(a.send, b"e")
+        wait_until(lambda b=b: unread(b) >= 4)
+        print(move_messages("recvmmsg", b, [room(2) for _ in range(3)]))
+
+
+@program
+def a_connection_is_spliced_into_another():
+    (a, b), (c, d), (reader, writer) = pair(), pair(), os.pipe()
+
+    def forward():
+        while length := os.splice(b.fileno(), writer, 1 << 20):
+            while length:
+                length -= os.splice(reader, c.fileno(), length)
+        c.close()
+
+    threading.Thread(target=forward).start()
+    later(lambda: (a.sendall(LARGE), a.close()))
+    print(read_all(d) == LARGE)
+
+
+@program
+def one_blocking_call_sends_a_whole_file():
+    (a, b), file = pair(), os.open("file", os.O_RDWR | os.O_CREAT)
+    os.write(file, LARGE)
+    threading.Thread(target=lambda: (print(os.sendfile(a.fileno(), file, 1, len(LARGE))), a.close())).start()
+    settle()
+    print(read_all(b) == LARGE[1:])
 
 
 main()
