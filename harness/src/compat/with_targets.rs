@@ -63,6 +63,7 @@ macro_rules! test_args {
                     late_answers: None,
                     dry_run: false,
                     disk_model: None,
+                    processors: None,
                     chosen_defaults: Default::default(),
                 }
             }

@@ -114,6 +114,10 @@ impl RecordedRun {
             spec.disk_model.get_or_insert(DiskModel::Posix);
         }
 
+        if test.simulated_servers && spec.on.name() == test.target {
+            spec.processors.get_or_insert(test.processors.unwrap_or(1));
+        }
+
         let verdict = files::optional(files::read(&run.path, "verdict.json"));
         let verdict: Option<Value> = verdict.and_then(|bytes| serde_json::from_slice(&bytes).ok());
         let digest = verdict.and_then(|verdict| Some(verdict["digest"].as_str()?.to_owned()));

@@ -169,6 +169,7 @@ impl Assembly {
         let application = ApplicationFacts { operations, ..application_facts(&system, nodes, &checks)? };
 
         test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
+        test.spec.processors = test.spec.processors.or(test.spec.drawn_processors());
         Ok(Assembly {
             test,
             given,

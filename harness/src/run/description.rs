@@ -8,6 +8,7 @@ use crate::store::run_directory::{ApplicationFacts, DEFINITION_FILE, Host, Named
 use crate::store::{portable, seal};
 use history::FaultKind;
 use history::internal::Kind;
+use linux::virtual_time::internal::REVISION;
 use std::path::Path;
 use std::time::Duration;
 use systems::internal::SystemSpec;
@@ -81,6 +82,8 @@ impl PreparedTest {
             bug: bug.map(|bug| bug.name().to_owned()),
             black_box: on.is_simulated && !on.checks_invariants,
             simulated_servers: on.disks == Disks::Traced,
+            simulator_revision: (on.disks == Disks::Traced).then_some(REVISION),
+            processors: spec.processors,
             healing: !spec.no_heal,
             host: Host::here(),
             vm: None,

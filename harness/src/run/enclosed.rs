@@ -87,6 +87,7 @@ impl PreparedTest {
             },
             has_command: !spec.command.is_empty(),
             seed: self.assembly.seed,
+            processors: spec.processors.unwrap_or(1),
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),
         };
         let guest = enclosure.load(task, &mut |notice| pass_on(notice, reporter), stop)?;

@@ -39,6 +39,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         chosen_defaults,
         nemesis_interval,
         disk_model,
+        processors,
         timeout,
         late_answers,
         seed,
@@ -80,6 +81,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     });
 
     words.branches(branch);
+    words.if_some("--processors", processors.filter(|count| Some(*count) != args.drawn_processors()));
     words.flag("--delay-threads", *delay_threads);
     words.unless("--store", store.display().to_string(), "store".to_owned());
     words.span("--time-budget", Some(*time_budget), Some(60_000));

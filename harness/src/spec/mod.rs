@@ -34,6 +34,7 @@ pub use values::{Branch, TxnLength};
 
 use crate::backends::Disks;
 use cluster::HarnessError;
+use history::Rng;
 use linux::disk::internal::DiskModel;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -120,6 +121,10 @@ pub struct TestSpec {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_model: Option<DiskModel>,
+    /// How many processors a server in the simulator sees; `None` if the seed draws that.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processors: Option<u32>,
     /// Whether single threads of the nodes are delayed at random moments.
     pub delay_threads: bool,
     /// Whether the test continues without requested faults that the target cannot inject.
@@ -189,6 +194,7 @@ impl TestSpec {
             faults: Faults::Default,
             nemesis_interval: None,
             disk_model: None,
+            processors: None,
             delay_threads: false,
             allow_missing: false,
             no_heal: false,
@@ -230,6 +236,14 @@ impl TestSpec {
         }
     }
 
+    /// Returns how many processors the seed draws for each node; `None` without a seed, or if the target cannot choose them.
+    pub(crate) fn drawn_processors(&self) -> Option<u32> {
+        // Runtimes start threads for each processor, so more of them cost time.
+        const COUNTS: [u32; 8] = [1, 1, 1, 2, 2, 2, 2, 4];
+        let seed = self.seed.filter(|_| self.on.properties().disks == Disks::Traced)?;
+        Some(COUNTS[Rng::new(seed).split("processors").below(COUNTS.len() as u64) as usize])
+    }
+
     /// Refuses options that the run would ignore although they change what is tested.
     pub(crate) fn refuse_without_effect(&self) -> Result<(), HarnessError> {
         let (on, branch) = (self.on.properties(), &self.branch);
@@ -252,6 +266,16 @@ impl TestSpec {
                     && !programs::is_program(&self.system),
                 "--disk-model",
                 "simulated nodes have no file system",
+            ),
+            (
+                self.processors.is_some() && on.disks != Disks::Traced,
+                "--processors",
+                "it requires --on sim, and a system with a definition",
+            ),
+            (
+                self.processors.is_some_and(|count| !(1..=64).contains(&count)),
+                "--processors",
+                "a node has from 1 to 64",
             ),
             (
                 self.delay_threads && !on.delays_threads,

@@ -185,6 +185,12 @@ pub struct TestFile {
     /// Whether the simulator ran the programs of a definition, and no protocol or program for Maelstrom.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) simulated_servers: bool,
+    /// The revision of the simulator that ran them; `None` before the first revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) simulator_revision: Option<u32>,
+    /// How many processors each of their nodes saw; `None` in runs from the time when that was always one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) processors: Option<u32>,
     /// Whether faults were repaired before the final reads.
     pub healing: bool,
     /// The machine on which the run took place.

@@ -56,6 +56,7 @@ mod scenarios;
 mod secrets;
 mod serve;
 mod simulated;
+mod simulated_machines;
 mod simulated_servers;
 mod sound_programs;
 mod ssh_hosts;

@@ -236,6 +236,22 @@ fn a_run_of_a_scenario_keeps_its_evidence_traffic_and_cause() {
 }
 
 #[test]
+#[ignore = "real: needs Python and namespaces"]
+fn a_run_of_an_older_simulator_is_repeated_with_one_processor_and_says_why_it_differs() {
+    let store = TempDir::new().unwrap();
+    let copy = copied("969d79cd/kv", &store);
+    // The sample lacks its server, and the verdict with its digest.
+    let server = "import http.server as h; h.test(h.SimpleHTTPRequestHandler, bind='0.0.0.0', port=7000)";
+    fs::write(Path::new(&copy).join("server.py"), server).unwrap();
+    run(&["check", &copy], store.path());
+
+    let ended = run(&["replay", &copy, "--trust"], store.path());
+    for part in ["processors: 1 on each node", "the simulator has changed (revision 0 ", "kill 1 installed"] {
+        assert!(ended.transcript().contains(part), "{part}: {}", ended.transcript());
+    }
+}
+
+#[test]
 fn the_notation_of_faults_is_read_in_plans_and_nemesis_files() {
     let plan = Plan::read(&text("969d79cd/kv/plan.json"), 1).unwrap();
     assert_eq!(Vec::from_iter(plan.0.iter().map(|step| step.intent.is_repair())), [false, true, false, true]);

@@ -55,6 +55,8 @@ pub struct Task<'t> {
     pub has_command: bool,
     /// The seed of all randomness inside.
     pub seed: u64,
+    /// How many processors each node sees, if the enclosure can choose that.
+    pub processors: u32,
     /// The time from which the test continues with another seed, and this seed.
     pub branch: Option<(Time, u64)>,
 }

@@ -3,6 +3,8 @@
 //! Even the length of a variable that a program never reads moves its garbage collections, and so changes the run. Programs
 //! therefore get only the variables that they probably need.
 
+use super::paths::is_of_path;
+use linux::virtual_time::internal::HOME;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -14,7 +16,7 @@ const PREFIXES: [&str; 4] = ["GEM_", "LD_", "PYTHON", "ERL_"];
 
 /// The values that programs get in place of the user's.
 const FIXED: [(&str, &str); 4] = [
-    ("HOME", "/tmp"),
+    ("HOME", HOME),
     ("LANG", "C.UTF-8"),
     ("TZ", "UTC"),
     // Otherwise the first run would change what later ones read.
@@ -34,6 +36,7 @@ pub fn inherited(all: &Variables, text: &str) -> Variables {
     };
     let mut needed = all.clone();
     needed.retain(|name, _| name.to_str().is_some_and(is_needed));
+    needed.retain(|name, value| name != "HOME" || needs_files_in(Path::new(value), text));
 
     // Python looks for the packages of `pip install --user` below the home directory.
     let user_base = all.get(&OsString::from("HOME")).map(|home| Path::new(home).join(".local"));
@@ -41,6 +44,14 @@ pub fn inherited(all: &Variables, text: &str) -> Variables {
         needed.entry("PYTHONUSERBASE".into()).or_insert(base.into());
     }
     needed
+}
+
+/// Returns whether a text names something that is in the user's home directory, such as `$HOME/bin/server`.
+fn needs_files_in(home: &Path, text: &str) -> bool {
+    let rests =
+        ["$HOME/", "${HOME}/", "$HOME\"/", "${HOME}\"/"].into_iter().flat_map(|it| text.split(it).skip(1));
+    let mut paths = rests.filter_map(|rest| rest.split(|letter| !is_of_path(letter)).next());
+    paths.any(|path| path.contains(char::is_alphanumeric) && home.join(path).exists())
 }
 
 /// Returns whether a variable has a password of a repeated run, which the controller needs.
@@ -57,6 +68,17 @@ pub fn completed(variables: Variables) -> Vec<(OsString, OsString)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_home_directory_is_the_real_one_only_if_something_in_it_is_named() {
+        let all = Variables::from([("HOME".into(), "/usr".into())]);
+        for text in ["# HOME", "cd $HOME", "touch $HOME/new $HOME/$name", "$JAVA_HOME/bin HOME"] {
+            assert!(inherited(&all, text).is_empty(), "{text}");
+        }
+        for text in ["$HOME/bin/env a", "PATH=${HOME}/bin:$PATH", "\"$HOME\"/bin/env"] {
+            assert_eq!(inherited(&all, text), all, "{text}");
+        }
+    }
 
     #[test]
     fn nodes_inherit_search_paths_and_what_their_definition_names() {

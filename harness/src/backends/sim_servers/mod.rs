@@ -1,6 +1,7 @@
 //! `--on sim` for a system with a definition: the whole test runs in a world of machines in virtual time.
 
 mod environment;
+mod paths;
 mod world;
 
 use crate::backends::nodes::processes::{self, StartedBy};
@@ -44,8 +45,10 @@ impl Backend for Servers {
             return Ok(Deployed::Cluster(cluster));
         }
 
-        let (home, mut text) = match &request.system {
-            SystemSpec::Defined(definition) => (definition.home.clone(), definition.source.clone()),
+        let (home, mut text, shared) = match &request.system {
+            SystemSpec::Defined(definition) => {
+                (definition.home.clone(), definition.source.clone(), definition.shared_directories())
+            }
             SystemSpec::Protocol(_) => Default::default(),
         };
         let scripts = request.details.zip(home.as_ref()).map(|(details, home)| details.scripts_in(home));
@@ -57,6 +60,7 @@ impl Backend for Servers {
             run: request.home.clone(),
             home,
             text,
+            shared: paths::shared(&shared)?,
             abilities,
             named_faults,
         })))

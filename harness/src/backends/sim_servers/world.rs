@@ -1,6 +1,6 @@
 //! A world in virtual time as the enclosure of a test.
 
-use super::environment;
+use super::{environment, paths};
 use crate::backends::Target;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::backends::nodes::program;
@@ -28,6 +28,8 @@ pub struct Plan {
     pub home: Option<PathBuf>,
     /// The definition with its scripts.
     pub text: String,
+    /// The other directories that nodes share with this machine.
+    pub shared: Vec<PathBuf>,
     pub abilities: Abilities,
     pub named_faults: NamedFaults,
 }
@@ -74,6 +76,7 @@ impl Enclosure for Plan {
             .map_err(|error| HarnessError::new("record the environment", error))?;
         let names: Vec<_> = of_nodes.keys().map(|name| name.to_string_lossy()).collect();
         notify(Notice::Output(&format!("environment: nodes inherit only {}", names.join(" "))));
+        notify(Notice::Output(&format!("processors: {} on each node", task.processors)));
         let search_path = of_nodes.get(&OsString::from("PATH")).cloned().unwrap_or_default();
 
         let mut of_controller = if task.has_command { all } else { of_nodes.clone() };
@@ -85,13 +88,17 @@ impl Enclosure for Plan {
             visible: std::env::split_paths(&search_path)
                 .chain(project.clone())
                 .chain(typed_in.clone())
+                .chain(self.shared.clone())
+                .chain(paths::named_in(&self.text))
                 .collect(),
+            shared: self.shared.clone(),
             directory: typed_in.map(inside),
             project,
             controller_environment: environment::completed(of_controller),
             environment: environment::completed(of_nodes),
             epoch: maelstrom::EPOCH_NS as u64,
             control_port: SimulatedPlatform::CONTROL_PORT,
+            processors: task.processors,
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
@@ -144,6 +151,12 @@ impl Guest for Loaded {
         notify(Notice::Progress(""));
         if let Some(why) = world.inexact() {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
+        }
+        if let Some(why) = world.without_layer() {
+            notify(Notice::Warning(&format!(
+                "some files of this machine are read-only for the nodes, because overlayfs cannot cover them ({why}); \
+                 `shared` in [cluster] lets nodes change a directory"
+            )));
         }
         let last_lines = String::from_utf8_lossy(&output.errors).trim().to_owned();
         if !status.success() {

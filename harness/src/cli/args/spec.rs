@@ -56,6 +56,7 @@ impl TestArgs {
             nemesis_file,
             swarm,
             delay_threads,
+            processors,
             allow_missing,
             plan,
             operations,
@@ -94,7 +95,7 @@ impl TestArgs {
             faults: faults(plan, nemesis_file, nemesis),
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
-            time_budget, store, keep_data, command, late_answers, disk_model, chosen_defaults,
+            time_budget, store, keep_data, command, late_answers, disk_model, processors, chosen_defaults,
         };
         spec
     }

@@ -104,6 +104,9 @@ pub struct TestArgs {
     /// --on vm, netns or local)
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub delay_threads: bool,
+    /// Show this many processors to each server of --on sim [default: 1, 2 or 4, by the seed]
+    #[arg(long, value_name = "N", help_heading = "Faults", hide_short_help = true)]
+    pub processors: Option<u32>,
     /// Continue without requested faults that the target cannot inject; the report lists them
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub allow_missing: bool,

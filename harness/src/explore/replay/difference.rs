@@ -5,6 +5,7 @@ use crate::recorded::run::RecordedRun;
 use crate::run::RunResult;
 use crate::store::run_directory::RunDirectory;
 use history::History;
+use linux::virtual_time::internal::REVISION;
 
 /// What a repetition is compared with. It is noted beforehand, because the new run takes over the link `latest`.
 pub struct Original<'r> {
@@ -76,9 +77,15 @@ fn first_difference(recorded: &History, repeated: &History) -> Option<String> {
 /// Returns why a repeated run may differ, as far as it is known.
 fn reason(run: &RecordedRun) -> String {
     let (recorded, own) = (&run.test.version, env!("CARGO_PKG_VERSION"));
+    let revision = run.test.simulator_revision.unwrap_or(0);
 
     if run.spec.on.properties().has_copies {
         "; this is expected with --inexact, and if a run was interrupted".to_owned()
+    } else if run.test.simulated_servers && revision != REVISION {
+        format!(
+            ": the simulator has changed (revision {revision} recorded the run, this is revision {REVISION}); \
+             `tribunal shrink` looks for the same anomaly with other seeds"
+        )
     } else if run.test.simulated_servers || run.test.workload.starts_with(workloads::maelstrom::PREFIX) {
         "; this is expected if the program, its runtime or its environment has changed, or a run was interrupted or warned of it".to_owned()
     } else if recorded == own {

@@ -1,16 +1,22 @@
 //! What the machines of a world see of this one. Their own paths are the same in every run, because programs depend on them.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+
+/// The revision of worlds, which runs record. It must grow in each release in which a seed gives another history than before.
+pub const REVISION: u32 = 1;
 
 /// The path of the run directory, which all machines share.
 pub const RUN: &str = "/tmp/tribunal/run";
+/// The home directory. Each machine has its own, which begins empty and outlasts power cuts.
+pub const HOME: &str = "/tmp/tribunal/home";
 /// The path of the program `tribunal`.
 pub const PROGRAM: &str = "/tmp/tribunal/tribunal";
 /// The path of the directory of the user's project. The directories above it have links to what is above the real one.
 pub const PROJECT: &str = "/tmp/tribunal/up/up/up/project";
 
-/// What all machines of a world have in common. Apart from `/tmp`, they see the files of this machine.
+/// What all machines of a world have in common. Apart from `/tmp`, they see the files of this machine. The changes of a
+/// node stay in a layer of its own, except in its directory, in `project` and in `shared`.
 #[derive(Debug, Clone, Default)]
 pub struct Layout {
     /// The directory that appears as [`RUN`].
@@ -21,7 +27,9 @@ pub struct Layout {
     pub project: Option<PathBuf>,
     /// The directory in which programs begin, as they see it; `None` for [`RUN`].
     pub directory: Option<PathBuf>,
-    /// What keeps its path although it is in `/tmp`.
+    /// Further directories that nodes change for all to see. Their paths have no links.
+    pub shared: Vec<PathBuf>,
+    /// What programs probably use. It keeps its path even in `/tmp` or `/run`, and nodes can create files in it.
     pub visible: Vec<PathBuf>,
     /// The environment of the controller.
     pub controller_environment: Vec<(OsString, OsString)>,
@@ -31,4 +39,14 @@ pub struct Layout {
     pub epoch: u64,
     /// The port of nodes at which the controller reaches them despite all faults of links.
     pub control_port: u16,
+    /// How many processors a node sees; 0 counts as 1.
+    pub processors: u32,
+}
+
+impl Layout {
+    /// Returns whether nodes can share a directory, which they cannot if each needs its own there.
+    pub fn can_share(directory: &Path) -> bool {
+        !["/", "/run", "/tmp"].map(Path::new).contains(&directory)
+            && !["/dev", "/proc", "/sys", "/tmp/tribunal"].iter().any(|own| directory.starts_with(own))
+    }
 }

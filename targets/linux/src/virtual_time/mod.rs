@@ -23,7 +23,7 @@ pub use x86_64::{Sandbox, Supervisor};
 /// Whole tests in virtual time: machines with sockets and disks. Only the other crates of Tribunal use this.
 #[doc(hidden)]
 pub mod internal {
-    pub use super::layout::{Layout, PROGRAM, PROJECT, RUN};
+    pub use super::layout::{HOME, Layout, PROGRAM, PROJECT, REVISION, RUN};
     pub use super::requests::{
         Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, TracedPacket, address_of,
     };

@@ -69,6 +69,10 @@ impl World {
         match self.0 {}
     }
 
+    pub fn without_layer(&self) -> Option<String> {
+        match self.0 {}
+    }
+
     pub fn signal(&mut self, _: i32) {}
 
     pub fn advance(&mut self, _: &mut Output) -> Result<Option<std::process::ExitStatus>, String> {

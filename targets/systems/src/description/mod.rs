@@ -124,6 +124,11 @@ impl Description {
         self.compose.is_some() || self.manifests.is_some()
     }
 
+    /// Returns the directories that nodes in the simulator share with this machine, apart from that of the definition.
+    pub fn shared_directories(&self) -> Vec<PathBuf> {
+        self.cluster.shared.iter().map(|path| self.home.clone().unwrap_or_default().join(path)).collect()
+    }
+
     /// Returns the processes that a node runs.
     pub fn processes_of(&self, node: NodeId) -> Vec<Process> {
         self.application.select(&self.processes, node)

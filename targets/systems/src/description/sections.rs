@@ -89,6 +89,9 @@ pub struct ClusterDefinition {
     /// The timeouts of the system, as durations.
     #[serde(default)]
     pub(crate) timeouts: Vec<String>,
+    /// The directories that nodes in the simulator share with this machine, relative to the definition.
+    #[serde(default)]
+    pub(crate) shared: Vec<std::path::PathBuf>,
 }
 
 /// The section `[members]` of a definition: how to read the members of the running cluster, and how to add and remove one.

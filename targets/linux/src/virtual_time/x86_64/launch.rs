@@ -2,19 +2,26 @@
 //!
 //! The first process of a PID namespace ignores most signals, so it only waits, and the program is its child. Both are copies of
 //! this process, which may have other threads: until `execve` they make nothing but system calls.
+//!
+//! A node has one more process before these. It enters or creates the namespaces that outlast the programs of the node, and ends.
 #![expect(unsafe_code, reason = "clone(2), and the system calls of its child")]
 
 use super::filter;
+use super::mounts::Steps;
+use super::node_view::{self, Installation};
 use super::tracee::{Stop, Tracee};
-use super::view::{self, Step, text};
-use crate::virtual_time::layout::Layout;
+use super::view;
+use crate::virtual_time::layout::{Layout, RUN};
 use crate::virtual_time::{DATA_VARIABLE, Program};
 use libc::{c_char, c_int, c_long, c_ulong};
+use std::cell::RefCell;
 use std::ffi::{CStr, CString, OsStr, OsString};
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, PipeReader, Read, Write, pipe};
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 use std::ptr::null;
 
 /// The descriptor to which the child writes why it has failed.
@@ -26,14 +33,16 @@ const STACK: u64 = 8 << 20;
 const OPEN_FILES: u64 = 16_384;
 /// The user and the group on a machine, whoever runs the test: `nobody`. Some servers refuse to run as root.
 const USER: u32 = 65_534;
+/// The namespaces that are new for each program, also on a node.
+const OF_PROGRAM: c_int = libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
 
 /// How a sandbox differs that is a machine of a world.
 pub struct Interior<'i> {
     pub layout: &'i Layout,
     pub name: &'i str,
     pub address: Ipv4Addr,
-    /// The directory of its node, outside. The controller has none.
-    pub directory: Option<&'i std::path::Path>,
+    /// The directory of its node, outside, and what that has kept. The controller has neither.
+    pub node: Option<(&'i Path, &'i RefCell<Installation>)>,
     /// Whether its errors go to its standard output.
     pub joins_output: bool,
 }
@@ -54,9 +63,54 @@ pub enum Refusal {
     Other(String),
 }
 
+/// What is done for a node before its first process starts.
+struct Boot {
+    /// The namespaces that the node has already.
+    namespaces: Vec<RawFd>,
+    has_ipc: bool,
+    steps: Steps,
+    /// The last steps of its first process.
+    seal: Steps,
+}
+
+impl Boot {
+    /// Returns `None` for the controller.
+    fn of(Interior { layout, name, address, node, .. }: &Interior<'_>) -> io::Result<Option<Boot>> {
+        let Some((directory, installation)) = node else { return Ok(None) };
+        let kept = installation.borrow();
+        Ok(Some(Boot {
+            namespaces: kept.namespaces.iter().flatten().chain(&kept.ipc).map(File::as_raw_fd).collect(),
+            has_ipc: kept.ipc.is_some(),
+            steps: node_view::boot(&kept, layout, (name, *address), directory)?,
+            seal: node_view::seal(),
+        }))
+    }
+
+    /// Runs in the first child, and returns in the first process of the program.
+    fn run(&self) {
+        // SAFETY: no memory is involved, and the new process is a copy like this one.
+        unsafe {
+            if !self.has_ipc {
+                check(libc::unshare(libc::CLONE_NEWIPC).into(), c"unshare");
+            }
+            take(&self.steps);
+
+            // Only a process in the user namespace of the node can create namespaces that belong to it.
+            let flags = OF_PROGRAM | libc::CLONE_PARENT | libc::SIGCHLD;
+            if check(libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0), c"clone") != 0 {
+                libc::_exit(0);
+            }
+            libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
+            libc::setsid();
+        }
+    }
+}
+
 /// All that the child needs, so that it does not allocate.
 struct Recipe {
-    steps: Vec<Step>,
+    boot: Option<Boot>,
+    /// `None` without namespaces.
+    steps: Option<Steps>,
     directory: CString,
     arguments: Vec<*const c_char>,
     environment: Vec<*const c_char>,
@@ -82,9 +136,19 @@ impl Recipe {
         descriptors: [RawFd; 4],
         gate: RawFd,
     ) -> io::Result<Recipe> {
-        let (steps, directory) =
-            if is_isolated { view::steps(program, interior)? } else { (Vec::new(), program.data.clone()) };
-        let data = (OsString::from(DATA_VARIABLE), directory.clone().into_os_string());
+        let (steps, directory) = match interior {
+            _ if !is_isolated => (None, &*program.data),
+            None => (Some(view::of_program(program)), Path::new(view::DATA)),
+            Some(Interior { layout, name, address, node, .. }) => {
+                let steps = match node {
+                    Some(_) => node_view::entry(),
+                    None => view::of_controller(program, layout, name, *address),
+                };
+                (Some(steps), layout.directory.as_deref().unwrap_or(Path::new(RUN)))
+            }
+        };
+
+        let data = (OsString::from(DATA_VARIABLE), OsString::from(directory));
         let variables = program.environment.iter().chain(interior.is_none().then_some(&data));
         let variables = variables.map(|(name, value)| text([&**name, value].join(OsStr::new("="))));
         let texts: [Vec<CString>; 2] = [
@@ -93,6 +157,7 @@ impl Recipe {
         ];
         let pointers = |texts: &[CString]| texts.iter().map(|it| it.as_ptr()).chain([null()]).collect();
         Ok(Recipe {
+            boot: interior.map_or(Ok(None), Boot::of)?,
             steps,
             directory: text(directory)?,
             arguments: pointers(&texts[0]),
@@ -107,6 +172,17 @@ impl Recipe {
         })
     }
 
+    /// Returns the namespaces that are created with the first child.
+    fn new_namespaces(&self, is_root: bool) -> c_int {
+        match &self.boot {
+            Some(boot) if boot.namespaces.is_empty() => libc::CLONE_NEWUSER | libc::CLONE_NEWNS,
+            Some(_) => 0,
+            None if self.steps.is_none() => 0,
+            None if is_root && self.address.is_none() => OF_PROGRAM | libc::CLONE_NEWIPC,
+            None => OF_PROGRAM | libc::CLONE_NEWIPC | libc::CLONE_NEWUSER,
+        }
+    }
+
     /// Runs in the first child.
     fn init(&self) -> ! {
         // SAFETY: only system calls, whose pointers are to live values of the right types.
@@ -118,6 +194,10 @@ impl Recipe {
             }
             libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &0u64, 0, 8);
             libc::read(self.gate, [0u8].as_mut_ptr().cast(), 1);
+
+            // Their descriptors are closed below, and only then can a failure be reported.
+            let has_entered =
+                self.boot.iter().flat_map(|it| &it.namespaces).all(|it| libc::setns(*it, 0) == 0);
             let copies =
                 self.descriptors.map(|descriptor| libc::fcntl(descriptor, libc::F_DUPFD, REPORT + 1));
             for (copy, descriptor) in copies.into_iter().zip(0..) {
@@ -127,9 +207,15 @@ impl Recipe {
                 libc::syscall(libc::SYS_close_range, REPORT + 1, u32::MAX, 0),
                 c"close_range, of Linux 5.9",
             );
-            if !self.steps.is_empty() {
-                self.isolate();
+            if !has_entered {
+                fail(c"setns");
             }
+
+            libc::umask(0);
+            self.boot.iter().for_each(Boot::run);
+            self.steps.iter().for_each(|steps| self.isolate(steps));
+            self.boot.iter().for_each(|boot| take(&boot.seal));
+
             if check(libc::syscall(libc::SYS_clone, libc::SIGCHLD, 0, 0, 0, 0), c"fork") == 0 {
                 self.execute();
             }
@@ -142,26 +228,11 @@ impl Recipe {
         }
     }
 
-    fn isolate(&self) {
+    fn isolate(&self, steps: &Steps) {
+        take(steps);
+
         // SAFETY: as in `init`.
         unsafe {
-            for step in &self.steps {
-                let (result, target) = match step {
-                    Step::Directory(path) => (libc::mkdir(path.as_ptr(), 0o755), path),
-                    Step::File(path, bytes) => {
-                        let file = libc::creat(path.as_ptr(), 0o644);
-                        libc::write(file, bytes.as_ptr().cast(), bytes.len());
-                        (libc::close(file), path)
-                    }
-                    Step::Link { path, target } => (libc::symlink(target.as_ptr(), path.as_ptr()), path),
-                    Step::Mount { source, target, flags } => (
-                        libc::mount(source.as_ptr(), target.as_ptr(), source.as_ptr(), *flags, null()),
-                        target,
-                    ),
-                };
-                check(result.into(), target);
-            }
-
             libc::sethostname(self.host_name.as_ptr().cast(), self.host_name.len());
             let mut loopback: libc::ifreq = std::mem::zeroed();
             (loopback.ifr_name[0], loopback.ifr_name[1]) = (b'l' as c_char, b'o' as c_char);
@@ -219,31 +290,74 @@ impl Recipe {
     }
 }
 
+fn text(text: impl AsRef<OsStr>) -> io::Result<CString> {
+    CString::new(text.as_ref().as_bytes()).map_err(io::Error::other)
+}
+
+fn take(steps: &Steps) {
+    steps.take(report).unwrap_or_else(|path| fail(path));
+}
+
 /// Ends a child if a system call has failed.
 fn check(result: c_long, what: &CStr) -> c_long {
     if result < 0 { fail(what) } else { result }
 }
 
 fn fail(what: &CStr) -> ! {
-    let error = io::Error::last_os_error().raw_os_error().unwrap_or(0).to_ne_bytes();
+    report(what);
+    // SAFETY: no memory is involved.
+    unsafe { libc::_exit(127) }
+}
+
+/// Writes a null, the last error as one byte, and what has failed.
+fn report(what: &CStr) {
+    let head = [0, io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO) as u8];
     // SAFETY: both buffers are live.
     unsafe {
-        libc::write(REPORT, error.as_ptr().cast(), error.len());
+        libc::write(REPORT, head.as_ptr().cast(), head.len());
         libc::write(REPORT, what.as_ptr().cast(), what.count_bytes());
-        libc::_exit(127)
     }
 }
 
-/// Returns what a child that has ended wrote about its failure.
+/// Returns the last failure that a child has reported, which has stopped or ended.
 pub fn failure(report: &mut PipeReader) -> Option<String> {
-    let mut bytes = [0; 4096];
+    let mut bytes = [0; 3 * libc::PATH_MAX as usize];
     let length = super::streams::has_data(report).then(|| report.read(&mut bytes).ok())??;
-    let (error, what) = bytes[..length].split_first_chunk()?;
-    Some(format!(
-        "{}: {}",
-        String::from_utf8_lossy(what),
-        io::Error::from_raw_os_error(c_int::from_ne_bytes(*error))
-    ))
+    let (error, what) = bytes[..length].rsplit(|byte| *byte == 0).next()?.split_first()?;
+    Some(format!("{}: {}", String::from_utf8_lossy(what), io::Error::from_raw_os_error((*error).into())))
+}
+
+/// Waits until a child has forked, and returns the new process. Both are stopped then.
+fn await_fork(parent: Tracee, report: &mut PipeReader) -> Result<Tracee, String> {
+    if parent.wait() != Stop::Event(libc::PTRACE_EVENT_FORK) {
+        end(parent);
+        return Err(failure(report).unwrap_or_else(|| "its first process has ended".to_owned()));
+    }
+    let child = Tracee(parent.event_message());
+    child.wait();
+    Ok(child)
+}
+
+/// Waits until the first child has prepared a node, keeps its namespaces, and returns the first process of the program.
+fn await_boot(first: Tracee, kept: &mut Installation, report: &mut PipeReader) -> Result<Tracee, String> {
+    let init = await_fork(first, report)?;
+    let opened = ["user", "mnt", "ipc"].map(|name| File::open(format!("/proc/{}/ns/{name}", first.0)));
+    end(first);
+
+    let [Ok(user), Ok(mounts), Ok(ipc)] = opened else {
+        end(init);
+        return Err("the namespaces of a node cannot be opened".to_owned());
+    };
+    let without_layer = failure(report).or(kept.without_layer.take());
+    *kept = Installation { namespaces: Some([user, mounts]), ipc: Some(ipc), without_layer };
+    init.resume(0);
+    Ok(init)
+}
+
+fn end(child: Tracee) {
+    child.signal(libc::SIGKILL);
+    child.resume(0);
+    child.reap();
 }
 
 /// Starts a program with these standard streams. `has_disks` is whether it may use disks that can lose data. It stands before its first instruction of preparation.
@@ -262,13 +376,10 @@ pub fn start(
         .map_err(other)?;
     // SAFETY: these calls cannot fail, and involve no memory.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
-    let has_users = is_isolated && (user != 0 || interior.is_some());
     let inside = if interior.is_some() { USER } else { 0 };
-    let namespaces =
-        libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET | libc::CLONE_NEWIPC | libc::CLONE_NEWUTS;
-    let flags = if is_isolated { namespaces } else { 0 } | if has_users { libc::CLONE_NEWUSER } else { 0 };
+    let flags = recipe.new_namespaces(user == 0);
     // SAFETY: like fork(2). The child has a copy of the memory, makes only system calls, and never returns.
-    let init = match unsafe { libc::syscall(libc::SYS_clone, flags | libc::SIGCHLD, 0, 0, 0, 0) } {
+    let first = match unsafe { libc::syscall(libc::SYS_clone, flags | libc::SIGCHLD, 0, 0, 0, 0) } {
         0 => recipe.init(),
         ..0 => return Err(refused(format!("clone: {}", io::Error::last_os_error()))),
         pid => Tracee(pid as i32),
@@ -278,26 +389,24 @@ pub fn start(
         ("uid_map", format!("{inside} {user} 1")),
         ("gid_map", format!("{inside} {group} 1")),
     ];
-    let map = |(name, text): &(&str, String)| fs::write(format!("/proc/{}/{name}", init.0), text);
+    let map = |(name, text): &(&str, String)| fs::write(format!("/proc/{}/{name}", first.0), text);
     let mapped = maps
         .iter()
-        .filter(|_| has_users)
+        .filter(|_| flags & libc::CLONE_NEWUSER != 0)
         .try_for_each(map)
         .map_err(|error| refused(format!("uid_map: {error}")));
     let forbidden = |error| Refusal::Other(format!("ptrace is forbidden here ({error})"));
-    let opened = mapped
-        .and_then(|()| init.seize().map_err(forbidden))
-        .and_then(|()| opener.write_all(&[0]).map_err(other));
-    let forked = opened.and_then(|()| match init.wait() {
-        Stop::Event(libc::PTRACE_EVENT_FORK) => Ok(Tracee(init.event_message())),
-        _ => Err(refused(failure(&mut report).unwrap_or_else(|| "its first process has ended".to_owned()))),
-    });
-    let program = forked.inspect_err(|_| {
-        init.signal(libc::SIGKILL);
-        init.resume(0);
-        init.reap();
-    })?;
-    program.wait();
+    mapped
+        .and_then(|()| first.seize().map_err(forbidden))
+        .and_then(|()| opener.write_all(&[0]).map_err(other))
+        .inspect_err(|_| end(first))?;
+
+    let init = match interior.and_then(|interior| interior.node) {
+        Some((_, kept)) => await_boot(first, &mut kept.borrow_mut(), &mut report)
+            .map_err(|why| Refusal::Other(format!("cannot prepare the files of the node: {why}")))?,
+        None => first,
+    };
+    let program = await_fork(init, &mut report).map_err(refused)?;
     init.detach();
     Ok(Started { init, program, failure: report })
 }

@@ -7,8 +7,11 @@ mod descriptors;
 mod disks;
 mod filter;
 mod launch;
+mod layer;
 mod machine;
+mod mounts;
 mod network;
+mod node_view;
 #[cfg(test)]
 mod oracle;
 mod order;

@@ -4,6 +4,7 @@
 
 use super::launch::Interior;
 use super::machine::{Machine, Shared};
+use super::node_view::Installation;
 use super::order::Delays;
 use super::thread::NEVER;
 use super::tracee::Tracee;
@@ -38,6 +39,7 @@ const STEPS: usize = 256;
 #[derive(Debug)]
 pub struct World {
     hosts: BTreeMap<Host, HostState>,
+    installations: BTreeMap<Host, RefCell<Installation>>,
     shared: Rc<RefCell<Shared>>,
     layout: Layout,
     now: u64,
@@ -86,6 +88,7 @@ impl World {
     pub fn start(layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
         let mut world = World {
             hosts: BTreeMap::new(),
+            installations: BTreeMap::new(),
             shared: Shared::new(layout.control_port, &rng)?,
             layout,
             now: 0,
@@ -107,6 +110,11 @@ impl World {
     /// Returns why another run with the same seed may differ, if it may.
     pub fn inexact(&self) -> Option<String> {
         self.inexact.clone()
+    }
+
+    /// Returns a directory that is read-only for nodes because it cannot have a layer, and the error.
+    pub fn without_layer(&self) -> Option<String> {
+        self.installations.values().find_map(|it| it.borrow().without_layer.clone())
     }
 
     /// Sends a signal to the first process of the controller.
@@ -228,7 +236,7 @@ impl World {
             layout: &self.layout,
             name: &name,
             address: address_of(host),
-            directory,
+            node: directory.map(|directory| (directory, &*self.installations.entry(host).or_default())),
             joins_output: host != CONTROLLER,
         };
         let mut sandbox = self.supervisor.spawn_inside(&program, Some(&interior), has_disks, &rng)?;
@@ -284,6 +292,10 @@ impl World {
                 self.shared.borrow_mut().network.set_power(host, is_on);
                 self.wake(host).is_off = !is_on;
                 Answer::Done
+            }
+            Request::CutPower(host, _) => {
+                self.installations.entry(host).or_default().get_mut().cut_power();
+                self.shared.borrow_mut().execute(request)?
             }
             Request::ChangeClock(host, change) => self.change_clock(host, change)?,
             Request::Mount(host, directory) => {

@@ -1,0 +1,57 @@
+//! The paths of this machine that a definition names.
+
+use cluster::HarnessError;
+use linux::virtual_time::internal::Layout;
+use std::path::{Path, PathBuf};
+
+/// Returns whether a letter is usual in a path.
+pub fn is_of_path(letter: char) -> bool {
+    letter.is_alphanumeric() || "/._-+@".contains(letter)
+}
+
+/// Returns the absolute paths in a definition or a script that nodes need from this machine.
+pub fn named_in(text: &str) -> impl Iterator<Item = PathBuf> {
+    // What servers have left in these directories on other targets must not affect the run.
+    let is_needed = |path: &&Path| match path.starts_with("/run") {
+        true => path.is_file() && path.extension().is_none_or(|it| it != "pid" && it != "lock"),
+        false => path.is_absolute() && !["/tmp", "/dev", "/proc"].iter().any(|own| path.starts_with(own)),
+    };
+    text.split(|letter| !is_of_path(letter)).map(Path::new).filter(is_needed).map(Path::to_owned)
+}
+
+/// Returns the directories of `shared` in `[cluster]`, without links.
+///
+/// # Errors
+/// If one is missing, or cannot be shared.
+pub fn shared(written: &[PathBuf]) -> Result<Vec<PathBuf>, HarnessError> {
+    let real = |path: &PathBuf| {
+        let doing = format!("share {} between the nodes", path.display());
+        match path.join(".").canonicalize() {
+            Ok(real) if Layout::can_share(&real) => Ok(real),
+            Ok(_) => Err(HarnessError::new(doing, "each node needs its own")
+                .advise("Name another directory in `shared` of [cluster].")),
+            Err(error) => Err(HarnessError::new(doing, error)
+                .advise("Create the directory, or remove it from `shared` of [cluster].")),
+        }
+    };
+    written.iter().map(real).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn temporary_files_of_this_machine_are_not_needed() {
+        let named = named_in("serve --log=/var/log/kv.log /tmp/kv.sock '/opt/kv' etc/kv >/dev/null /run/kv");
+        assert_eq!(Vec::from_iter(named), ["/var/log/kv.log", "/opt/kv"].map(PathBuf::from));
+    }
+
+    #[test]
+    fn only_ordinary_directories_are_shared() {
+        assert_eq!(shared(&["/usr/../usr".into()]).unwrap(), [Path::new("/usr")]);
+        for path in ["/", "/tmp", "/proc/sys", "/etc/passwd", "/no/such/directory"] {
+            assert!(shared(&[path.into()]).is_err(), "{path}");
+        }
+    }
+}

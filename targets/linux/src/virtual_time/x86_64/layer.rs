@@ -1,0 +1,111 @@
+//! Puts a layer over directories of this machine, which takes all changes.
+//!
+//! In a user namespace, overlayfs refuses a directory that has a mount below it, and so always refuses `/`. Such a directory is
+//! imitated by a new one, in which each entry is covered by itself.
+
+use super::mounts::Steps;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// The directories to which servers write without being told.
+const USUAL: [&str; 9] =
+    ["/etc", "/opt", "/srv", "/usr/local", "/var/cache", "/var/lib", "/var/log", "/var/spool", "/var/tmp"];
+
+/// Plans the overlays of one node.
+pub struct Layer {
+    mount_points: Vec<PathBuf>,
+    /// The directories that the node probably uses, and all above them.
+    used: BTreeSet<PathBuf>,
+    overlays: usize,
+}
+
+impl Layer {
+    /// `used` are paths that the node probably uses. They need not exist.
+    pub fn new(used: &[PathBuf]) -> io::Result<Layer> {
+        let used = used.iter().cloned().chain(USUAL.map(PathBuf::from)).chain(std::env::home_dir());
+        let real = used.filter_map(|path| path.ancestors().find(|it| it.is_dir())?.canonicalize().ok());
+        let used = real.flat_map(|path| Vec::from_iter(path.ancestors().map(Path::to_owned))).collect();
+        Ok(Layer { mount_points: mount_points(&fs::read("/proc/thread-self/mountinfo")?), used, overlays: 0 })
+    }
+
+    /// Lets the entries of the directory `source` that are `wanted` appear in `target`. Changes are kept in the directory `store`.
+    pub fn cover_entries(
+        &mut self,
+        steps: &mut Steps,
+        (source, target): (&Path, &Path),
+        store: &str,
+        wanted: &dyn Fn(&Path) -> bool,
+    ) {
+        for entry in fs::read_dir(source).into_iter().flatten().flatten().filter(|it| wanted(&it.path())) {
+            let (source, target) = (entry.path(), target.join(entry.file_name()));
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => self.cover(steps, &source, &target, store),
+                Ok(kind) if kind.is_file() => {
+                    steps.file(&target, "");
+                    steps.read_only(source, target);
+                }
+                // Sockets and named pipes are left out: they would lead out of the test.
+                _ => fs::read_link(source).into_iter().for_each(|to| steps.link(&target, to)),
+            }
+        }
+    }
+
+    fn cover(&mut self, steps: &mut Steps, source: &Path, target: &Path, store: &str) {
+        let mut mounts = self.mount_points.iter().filter(|point| point.starts_with(source)).peekable();
+        steps.directory(target, 0o755);
+
+        if mounts.peek().is_some() && !self.used.contains(source) {
+            // The directories of container engines have thousands of entries, and a remote file system may not answer.
+            steps.read_only(source, target);
+        } else if !mounts.any(|point| point != source) {
+            self.overlay(steps, source, target, store);
+        } else if fs::read_dir(source).is_ok() {
+            self.cover_entries(steps, (source, target), store, &|_| true);
+        } else {
+            steps.read_only(source, target);
+        }
+    }
+
+    fn overlay(&mut self, steps: &mut Steps, source: &Path, target: &Path, store: &str) {
+        let upper = format!("{store}/{}", self.overlays);
+        let mode = |path: &Path| path.metadata().map_or(0o755, |it| it.mode() & 0o1777 | 0o700);
+        self.overlays += 1;
+
+        // The kernel cannot copy a directory of another user into the layer, which it must before anything below that changes.
+        steps.directory(&upper, mode(source));
+        for (path, below) in self.used.iter().filter_map(|it| Some((it, it.strip_prefix(source).ok()?))) {
+            steps.directory(Path::new(&upper).join(below), mode(path));
+        }
+        steps.overlay(source, target, &upper);
+    }
+}
+
+/// Returns the mount points in the text of `/proc/PID/mountinfo`.
+fn mount_points(table: &[u8]) -> Vec<PathBuf> {
+    let unescaped = |field: &[u8]| {
+        let mut parts = field.split(|byte| *byte == b'\\');
+        let mut path = parts.next().unwrap_or_default().to_vec();
+        for (digits, rest) in parts.filter_map(|part| part.split_at_checked(3)) {
+            path.push(digits.iter().fold(0, |byte, digit| byte << 3 | digit & 7));
+            path.extend(rest);
+        }
+        PathBuf::from(OsString::from_vec(path))
+    };
+    let lines = table.split(|byte| *byte == b'\n');
+    lines.filter_map(|line| line.split(|byte| *byte == b' ').nth(4)).map(unescaped).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mount_points_may_have_spaces_and_backslashes() {
+        let table = b"2 1 8:0 / / rw - ext4 a rw\n3 2 8:1 / /media/my\\040disk\\134 rw - vfat b rw\n";
+        assert_eq!(mount_points(table), ["/", "/media/my disk\\"].map(PathBuf::from));
+    }
+}
