@@ -247,6 +247,7 @@ impl Cluster for Programs {
                 }
                 _ => continue,
             };
+            let why = [vec![why], self.processes.differences()].concat().join("; ");
             return Err(HarnessError::new("start the nodes", why)
                 .advise("docs/reference/maelstrom.md describes the protocol."));
         }
@@ -325,6 +326,7 @@ impl Cluster for Programs {
         });
         inexact
             .into_iter()
+            .chain(self.processes.differences())
             .chain(self.clients.remark())
             .chain(self.unfinished_lines())
             .chain(self.unsent_kinds())

@@ -152,6 +152,7 @@ impl Guest for Loaded {
         if let Some(why) = world.inexact() {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
         }
+        world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
         if let Some(why) = world.without_layer() {
             notify(Notice::Warning(&format!(
                 "some files of this machine are read-only for the nodes, because overlayfs cannot cover them ({why}); \

@@ -5,20 +5,45 @@
 //! waits; the seed chooses the next. When all wait, [`Sandbox::run`] returns, and its caller decides how much time passes. So
 //! computing takes no time, except that each reading of the clock advances it a little. Files and pipes are the kernel's.
 //!
-//! A thread that sleeps in any other system call is interrupted, and repeats the call a little later. A thread that spins
-//! without a system call can be stopped only at an arbitrary point: [`Sandbox::inexact`] reports that.
+//! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`, `network/` and
+//! `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed cannot repeat.
 
 mod layout;
 mod requests;
 #[cfg(not(target_arch = "x86_64"))]
 mod unsupported;
+
 #[cfg(target_arch = "x86_64")]
-mod x86_64;
+mod calls;
+#[cfg(target_arch = "x86_64")]
+mod disks;
+#[cfg(target_arch = "x86_64")]
+mod network;
+#[cfg(target_arch = "x86_64")]
+mod profile;
+#[cfg(target_arch = "x86_64")]
+mod sandbox;
+#[cfg(target_arch = "x86_64")]
+mod schedule;
+#[cfg(target_arch = "x86_64")]
+mod storage;
+#[cfg(target_arch = "x86_64")]
+mod supervisor;
+#[cfg(target_arch = "x86_64")]
+mod table;
+#[cfg(all(test, target_arch = "x86_64"))]
+mod tests;
+#[cfg(target_arch = "x86_64")]
+mod trace;
+#[cfg(target_arch = "x86_64")]
+mod turn;
+#[cfg(target_arch = "x86_64")]
+mod world;
 
 #[cfg(not(target_arch = "x86_64"))]
 pub use unsupported::{Sandbox, Supervisor};
 #[cfg(target_arch = "x86_64")]
-pub use x86_64::{Sandbox, Supervisor};
+pub use {sandbox::Sandbox, supervisor::Supervisor};
 
 /// Whole tests in virtual time: machines with sockets and disks. Only the other crates of Tribunal use this.
 #[doc(hidden)]
@@ -30,7 +55,7 @@ pub mod internal {
     #[cfg(not(target_arch = "x86_64"))]
     pub use super::unsupported::{Disks, World};
     #[cfg(target_arch = "x86_64")]
-    pub use super::x86_64::{Disks, World};
+    pub use super::{disks::Disks, world::World};
     pub use crate::world_mark::is_inside;
 }
 
@@ -40,6 +65,10 @@ use std::process::ExitStatus;
 
 /// Every wait ends at a multiple of this many nanoseconds.
 pub const RESOLUTION: u64 = 10_000;
+
+/// The time of what has no deadline.
+#[cfg(target_arch = "x86_64")]
+const NEVER: u64 = u64::MAX;
 
 /// The variable that names the directory of [`Program::data`].
 pub const DATA_VARIABLE: &str = "TRIBUNAL_DATA";

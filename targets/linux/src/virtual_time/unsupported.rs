@@ -40,6 +40,11 @@ impl Sandbox {
 
     pub fn signal(&mut self, _: i32) {}
 
+    #[doc(hidden)]
+    pub fn take_differences(&mut self) -> std::collections::BTreeSet<String> {
+        match self.0 {}
+    }
+
     pub fn reseed(&mut self, _: &Rng) {}
 
     pub fn run(&mut self, _: Clocks, _: &mut Output) -> Result<State, String> {
@@ -59,6 +64,10 @@ pub struct World(Infallible);
 impl World {
     pub fn start(_: super::layout::Layout, _: Vec<std::ffi::OsString>, _: Rng) -> Result<World, String> {
         Supervisor::new().map(|supervisor| World(supervisor.0))
+    }
+
+    pub fn differences(&self) -> Vec<String> {
+        match self.0 {}
     }
 
     pub fn elapsed(&self) -> std::time::Duration {

@@ -51,4 +51,9 @@ pub trait Processes {
     fn inexact(&self) -> Option<(Option<NodeId>, String)> {
         None
     }
+
+    /// Returns a sentence for each difference from Linux that the programs have met.
+    fn differences(&self) -> Vec<String> {
+        Vec::new()
+    }
 }

@@ -6,6 +6,7 @@ use history::{NodeId, Rng, Time};
 use linux::virtual_time::internal::Disks;
 use linux::virtual_time::{Clocks, Output, Program, RESOLUTION, Sandbox, State, Supervisor};
 use sim::Clock;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What the monotonic clocks show at the beginning.
@@ -21,6 +22,7 @@ pub struct SimulatedProcesses {
     disks: Option<Disks>,
     rng: Rng,
     inexact: Option<(Option<NodeId>, String)>,
+    differences: BTreeSet<String>,
     supervisor: Supervisor,
 }
 
@@ -57,6 +59,7 @@ impl SimulatedProcesses {
             disks,
             rng,
             inexact: None,
+            differences: BTreeSet::new(),
             supervisor: Supervisor::new()?,
         })
     }
@@ -156,6 +159,7 @@ impl Processes for SimulatedProcesses {
             let Some(sandbox) = &mut machine.sandbox else { continue };
             let state = sandbox.run(clocks, &mut output).map_err(|why| (NodeId(number), why))?;
             self.inexact = self.inexact.take().or_else(|| Some((Some(NodeId(number)), sandbox.inexact()?)));
+            self.differences.append(&mut sandbox.take_differences());
             let exit = match state {
                 State::Exited(status) => machine.sandbox.take().map(|_| status),
                 State::Waiting(deadline) => {
@@ -172,6 +176,10 @@ impl Processes for SimulatedProcesses {
                 return Ok(Some(Activity { node: NodeId(number), output, exit }));
             }
         }
+    }
+
+    fn differences(&self) -> Vec<String> {
+        self.differences.iter().cloned().collect()
     }
 
     fn inexact(&self) -> Option<(Option<NodeId>, String)> {

@@ -1,0 +1,215 @@
+//! The asynchronous I/O of the kernel (io_submit(2)), which would complete in real time.
+//!
+//! A request is executed when it is submitted. Its result is reported, and its sync takes effect, when the disk has had its time.
+
+use super::files::changes::FileWrite;
+use super::files::syncs;
+use super::transfer::Transfer;
+use super::{Call, Machine, Outcome, Step, reads, require, result_of};
+use crate::disk::internal::{FileId, PendingSync};
+use crate::virtual_time::NEVER;
+use crate::virtual_time::schedule::Scheduler;
+use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
+use crate::virtual_time::schedule::thread::{Resource, Waiting};
+use crate::virtual_time::trace::tracee::Tracee;
+use crate::virtual_time::trace::vdso::{SCRATCH, ZEROS};
+use history::internal::Access;
+use std::collections::{BTreeMap, VecDeque};
+use std::io::Write;
+use std::rc::Rc;
+
+/// The operations of an `iocb`, and its flag for an eventfd.
+const READ: u16 = 0;
+const WRITE: u16 = 1;
+const SYNC: u16 = 2;
+const SYNC_DATA: u16 = 3;
+const POLL: u16 = 5;
+const READ_VECTOR: u16 = 7;
+const WRITE_VECTOR: u16 = 8;
+const NOTIFIES: u64 = 1;
+/// How long a request takes that syncs nothing, in nanoseconds.
+const LATENCY: u64 = 50_000;
+
+/// The first thread of a process, and the id of one of its contexts.
+type Context = (Tracee, u64);
+
+#[derive(Debug, Default)]
+pub struct AsyncIo {
+    /// The `io_event`s that were not taken yet.
+    complete: BTreeMap<Context, VecDeque<[u64; 4]>>,
+    running: Vec<Request>,
+}
+
+#[derive(Debug)]
+struct Request {
+    due: u64,
+    context: Context,
+    event: [u64; 4],
+    sync: Option<(FileId, Box<PendingSync>)>,
+    notified: Option<Rc<Descriptor>>,
+}
+
+impl Machine {
+    pub fn next_completion(&self) -> u64 {
+        self.async_io.running.iter().map(|request| request.due).min().unwrap_or(NEVER)
+    }
+
+    /// Completes the requests that are due. Returns whether there was one.
+    pub fn complete_io(&mut self, scheduler: &mut Scheduler) -> bool {
+        let (AsyncIo { complete, running }, now) = (&mut self.async_io, scheduler.clocks.monotonic);
+        let before = running.len();
+        for Request { context, mut event, sync, notified, .. } in
+            running.extract_if(.., |request| request.due <= now)
+        {
+            let shared = &mut *self.shared.borrow_mut();
+            match sync.map(|(file, sync)| {
+                shared.files.finish_sync(self.host, Some(file), *sync, true, shared.network.now)
+            }) {
+                Some(Err(error)) => scheduler.obstacle = Some(format!("cannot simulate its disk: {error}")),
+                Some(Ok(false)) => event[2] = -libc::EIO as u64,
+                Some(Ok(true)) | None => {}
+            }
+
+            complete.get_mut(&context).into_iter().for_each(|events| events.push_back(event));
+            let _overflow = notified.map(|counter| (&counter.file).write(&1u64.to_ne_bytes()));
+            scheduler.release(&[Resource::Completion]);
+        }
+        running.len() < before
+    }
+}
+
+impl Call<'_> {
+    fn events_of(&mut self, context: u64) -> Result<&mut VecDeque<[u64; 4]>, i32> {
+        self.machine.async_io.complete.get_mut(&(self.thread.leader, context)).ok_or(libc::EINVAL)
+    }
+}
+
+/// Libraries take the id for the address of a ring with events. They find zeros there, and so make the system call.
+pub fn io_setup(call: &mut Call<'_>, capacity: u32, result: u64) -> Outcome {
+    require(call.words(result)? == [0] && capacity > 0, libc::EINVAL)?;
+    let context = ZEROS.step_by(4).find(|context| call.events_of(*context).is_err()).ok_or(libc::EAGAIN)?;
+    call.write_words(result, [context])?;
+    call.machine.async_io.complete.insert((call.thread.leader, context), VecDeque::new());
+    Ok(Step::Return(0))
+}
+
+pub fn io_destroy(call: &mut Call<'_>, context: u64) -> Outcome {
+    let (async_io, context) = (&mut call.machine.async_io, (call.thread.leader, context));
+    if async_io.running.iter().any(|request| request.context == context) {
+        return Ok(Step::Wait(Waiting::Resource(Resource::Completion)));
+    }
+    async_io.complete.remove(&context).ok_or(libc::EINVAL)?;
+    call.scheduler.release(&[Resource::Completion]);
+    Ok(Step::Return(0))
+}
+
+/// Linux cannot cancel the requests of files.
+pub fn io_cancel(_: &mut Call<'_>) -> Outcome {
+    Err(libc::EINVAL)
+}
+
+pub fn io_submit(call: &mut Call<'_>, context: u64, count: i64, list: u64) -> Outcome {
+    call.events_of(context)?;
+    require(count >= 0, libc::EINVAL)?;
+    for done in 0..count {
+        match call.words(list + 8 * done as u64).and_then(|[request]| submit(call, context, request)) {
+            Ok(()) => {}
+            Err(error) if done == 0 => return Err(error),
+            Err(_) => return Ok(Step::Return(done)),
+        }
+    }
+    Ok(Step::Return(count))
+}
+
+fn submit(call: &mut Call<'_>, context: u64, address: u64) -> Result<(), i32> {
+    let [data, options, operation, buffer, length, offset, _, flags] = call.words(address)?;
+    let (options, number, operation) = ((options >> 32) as i32, (operation >> 32) as i32, operation as u16);
+    let notified = (flags & NOTIFIES != 0).then(|| call.descriptor((flags >> 32) as i32)).transpose()?;
+    let file = &*call.descriptor(number)?;
+    if operation == POLL || file.kind != Kind::File && ![SYNC, SYNC_DATA].contains(&operation) {
+        call.machine
+            .differences
+            .insert("io_submit can only read, write and sync files, and has failed with EINVAL".to_owned());
+        return Err(libc::EINVAL);
+    }
+
+    // The program itself moves the bytes. Whether the kernel would have had to wait must not show.
+    call.write_words(SCRATCH, [buffer, length])?;
+    let [buffers, count] = if matches!(operation, READ | WRITE) { [SCRATCH, 1] } else { [buffer, length] };
+    let arguments = [number as u64, buffers, count, offset, 0, (options & libc::RWF_APPEND) as u64];
+    let execute = |call: &Call<'_>, which| result_of(call.system_call.precede_with(which, &arguments));
+
+    let (result, sync) = match operation {
+        SYNC | SYNC_DATA => (Ok(0), Some(operation == SYNC_DATA)),
+        READ | READ_VECTOR => {
+            (reads::count_read(call, file).and_then(|()| execute(call, libc::SYS_preadv2)), None)
+        }
+        WRITE | WRITE_VECTOR => {
+            let length = Transfer::of_vector(call, number, buffers, count)?.length() as u64;
+            let write = FileWrite { file, offset: Some(offset), length, options };
+            let result = write.perform(call, file.flags(), |call| execute(call, libc::SYS_pwritev2));
+            (result, write.sync(file.flags()).filter(|_| result.is_ok()))
+        }
+        _ => return Err(libc::EINVAL),
+    };
+    require(result != Err(libc::EBADF), libc::EBADF)?;
+
+    let (time, pending) = match sync {
+        Some(is_data_only) => {
+            (syncs::duration(call, Some(file.id)), syncs::begin(call, Some(file.id), is_data_only)?)
+        }
+        None => (LATENCY, None),
+    };
+    // The machine stands still when this thread next waits, which is before the request is complete.
+    let Call { machine, shared, .. } = call;
+    machine.is_held |= sync.is_some()
+        && shared.crash_points.reach(machine.host, Access::Sync, || shared.files.relative(file.id));
+
+    call.machine.async_io.running.push(Request {
+        due: call.scheduler.after(time),
+        context: (call.thread.leader, context),
+        event: [data, address, result.unwrap_or_else(|error| -error as u64), 0],
+        sync: pending.map(|pending| (file.id, pending)),
+        notified,
+    });
+    Ok(())
+}
+
+pub fn io_getevents(
+    call: &mut Call<'_>,
+    context: u64,
+    least: i64,
+    most: i64,
+    events: u64,
+    timeout: u64,
+) -> Outcome {
+    io_pgetevents(call, context, least, most, events, timeout, 0)
+}
+
+pub fn io_pgetevents(
+    call: &mut Call<'_>,
+    context: u64,
+    least: i64,
+    most: i64,
+    events: u64,
+    timeout: u64,
+    mask: u64,
+) -> Outcome {
+    let [mask] = if mask == 0 { [0] } else { call.words(mask)? };
+    let present = call.events_of(context)?.len();
+    require((0..=most).contains(&least), libc::EINVAL)?;
+    if present < least as usize {
+        if call.waited.is_none() {
+            call.limit(call.timeout(timeout)?);
+        }
+        let is_interrupted = call.thread.is_interrupted(mask);
+        require(!is_interrupted || present > 0, libc::EINTR)?;
+        if !is_interrupted && !call.has_expired() {
+            return Ok(Step::Wait(Waiting::Resource(Resource::Completion)));
+        }
+    }
+
+    let count = present.min(most as usize);
+    let bytes = Vec::from_iter(call.events_of(context)?.drain(..count).flatten().flat_map(u64::to_ne_bytes));
+    call.write(events, &bytes).map(|()| Step::Return(count as i64))
+}

@@ -1,0 +1,132 @@
+//! The calls that close and control descriptors, and lock their files.
+
+use super::{Call, Outcome, Step, require, signals};
+use crate::virtual_time::schedule::descriptors::Kind;
+use crate::virtual_time::schedule::thread::{Resource, Waiting};
+use crate::virtual_time::trace::vdso::SCRATCH;
+use libc::{F_NOTIFY, F_OFD_SETLK, F_OFD_SETLKW, F_SETLEASE, F_SETLK, F_SETLKW, F_SETOWN, F_SETPIPE_SZ};
+use std::ops::RangeInclusive;
+
+const F_SETOWN_EX: i32 = 15;
+const FIOASYNC: i32 = libc::FIOASYNC as i32;
+const FICLONE: i32 = libc::FICLONE as i32;
+const FICLONERANGE: i32 = libc::FICLONERANGE as i32;
+
+/// The commands of `fcntl` and the requests of `ioctl` that stop.
+pub const COMMANDS: &[i32] = &[
+    F_SETLK,
+    F_SETLKW,
+    F_OFD_SETLK,
+    F_OFD_SETLKW,
+    F_SETOWN,
+    F_SETOWN_EX,
+    F_NOTIFY,
+    F_SETLEASE,
+    F_SETPIPE_SZ,
+];
+pub const REQUESTS: &[i32] = &[FICLONE, FICLONERANGE, FIOASYNC];
+
+/// How often a thread that waits for a lock looks whether another machine has released it.
+const FOREIGN_LOCKS: u64 = 100_000_000;
+
+fn forget(call: &mut Call<'_>, numbers: RangeInclusive<u32>) -> Outcome {
+    // Processes can share their descriptors, too.
+    call.scheduler.descriptors.forget(numbers, None);
+    call.scheduler.release(&[Resource::Lock, Resource::Queue]);
+    Ok(Step::Execute)
+}
+
+pub fn close(call: &mut Call<'_>, number: i32) -> Outcome {
+    if !call.shared.files.disks.is_empty()
+        && let Ok(descriptor) = call.descriptor(number)
+        && let Some((_, disk)) = call.shared.files.disk_of(descriptor.id)
+        && descriptor.kind == Kind::File
+        && descriptor.flags() & libc::O_ACCMODE != libc::O_RDONLY
+    {
+        disk.close(descriptor.id);
+    }
+    forget(call, number as u32..=number as u32)
+}
+
+pub fn close_range(call: &mut Call<'_>, first: u32, last: u32) -> Outcome {
+    forget(call, first..=last)
+}
+
+/// Handles `dup2` and `dup3`.
+pub fn replace(call: &mut Call<'_>, _old: i32, new: u32) -> Outcome {
+    forget(call, new..=new)
+}
+
+/// Handles `inotify_add_watch`.
+pub fn watch(call: &mut Call<'_>) -> Outcome {
+    call.machine.watches_files = true;
+    Ok(Step::Execute)
+}
+
+pub fn ioctl(call: &mut Call<'_>, _number: i32, request: i32) -> Outcome {
+    match request {
+        // ext4 cannot let two files share their blocks.
+        FICLONE | FICLONERANGE => Err(libc::EOPNOTSUPP),
+        FIOASYNC => signals::subscribe(call),
+        _ => Ok(Step::Execute),
+    }
+}
+
+pub fn fcntl(call: &mut Call<'_>, number: u64, command: i32, argument: u64) -> Outcome {
+    match command {
+        F_SETLKW => lock(call, [number, F_SETLK as u64], Some(argument)),
+        F_OFD_SETLKW => lock(call, [number, F_OFD_SETLK as u64], None),
+        F_SETLK | F_OFD_SETLK => change_locks(call),
+        F_SETOWN | F_SETOWN_EX | F_NOTIFY | F_SETLEASE => signals::subscribe(call),
+        _ => Ok(Step::Execute),
+    }
+}
+
+pub fn flock(call: &mut Call<'_>, number: u64, operation: i32) -> Outcome {
+    // A shared lock is given up before the exclusive one is awaited.
+    if call.waited.is_none() {
+        change_locks(call)?;
+    }
+    match operation & (libc::LOCK_NB | libc::LOCK_UN) {
+        0 => lock(call, [number, (operation | libc::LOCK_NB) as u64], None),
+        _ => Ok(Step::Execute),
+    }
+}
+
+fn change_locks(call: &mut Call<'_>) -> Outcome {
+    call.scheduler.release(&[Resource::Lock]);
+    Ok(Step::Execute)
+}
+
+/// Waits until the call succeeds with these arguments, with which it does not block. `record` is the address of the `flock` of a
+/// lock that belongs to the process.
+fn lock(call: &mut Call<'_>, arguments: [u64; 2], record: Option<u64>) -> Outcome {
+    if call.execute_with(&arguments) != Err(libc::EAGAIN) {
+        return change_locks(call);
+    }
+    call.system_call.enter_again();
+
+    let holder = record.map(|record| holder_of(call, arguments[0], record)).transpose()?;
+    call.limit(None);
+    let outcome = call.wait(Waiting::Lock(holder), 0);
+    call.limit(Some(FOREIGN_LOCKS));
+    outcome
+}
+
+/// Returns the process that has a lock. It fails if that waits for the caller, also through others.
+fn holder_of(call: &mut Call<'_>, number: u64, record: u64) -> Result<i32, i32> {
+    call.write_words::<4>(SCRATCH, call.words(record)?)?;
+    call.system_call.precede_with(libc::SYS_fcntl, &[number, libc::F_GETLK as u64, SCRATCH]);
+    let [.., holder] = call.words::<4>(SCRATCH)?.map(|word| word as i32);
+
+    let (own, scheduler) = (call.scheduler.process(call.thread.leader).id, &*call.scheduler);
+    let awaited_by = |id: &i32| {
+        let leader = scheduler.processes.iter().find(|process| process.id == *id)?.leader;
+        let mut threads =
+            scheduler.threads.iter().filter(|thread| thread.leader == leader && !thread.is_ready);
+        threads
+            .find_map(|thread| if let Some(Waiting::Lock(holder)) = thread.waiting { holder } else { None })
+    };
+    let mut chain = std::iter::successors(Some(holder), awaited_by).take(scheduler.processes.len());
+    require(chain.all(|id| id != own), libc::EDEADLK).map(|()| holder)
+}

@@ -1,0 +1,126 @@
+//! The calls that change the contents of files. The kernel executes each, and then its effect is recorded.
+
+use super::paths::path_of;
+use super::syncs;
+use crate::disk::internal::Change;
+use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
+use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
+use crate::virtual_time::schedule::thread::Waiting;
+use history::internal::Access;
+use std::fs::Metadata;
+use std::io::Seek;
+
+/// The arguments of a call that writes to a file.
+pub(in super::super) struct FileWrite<'f> {
+    pub file: &'f Descriptor,
+    /// `None` for the position of the descriptor.
+    pub offset: Option<u64>,
+    pub length: u64,
+    /// The flags `RWF_…`.
+    pub options: i32,
+}
+
+impl Call<'_> {
+    /// Makes a change by `execute` unless the disk refuses it, and returns the result of that.
+    fn change(
+        &mut self,
+        mut change: Change,
+        execute: impl FnOnce(&Self) -> Result<u64, i32>,
+    ) -> Result<u64, i32> {
+        self.shared.files.refusal(self.machine.host, &change).map_or(Ok(()), Err)?;
+        let result = execute(self)?;
+        if let Change::Write { range, .. } = &mut change {
+            range.end = range.start + result;
+        }
+
+        let recorded =
+            self.shared.files.record(&change, self.shared.network.now, self.scheduler.time_of_day());
+        recorded.map(|()| result).map_err(|error| self.give_up("simulate its disk", &error))
+    }
+
+    /// Executes a call that makes this change. Without one it changes nothing, or fails.
+    pub(super) fn make(&mut self, change: Option<Change>) -> Outcome {
+        change.map(|change| self.change(change, Call::execute)).transpose().map(|_| Step::Execute)
+    }
+}
+
+impl FileWrite<'_> {
+    /// Returns whether only the data is synced, if the write includes a sync. `flags` are those of the descriptor.
+    pub fn sync(&self, flags: i32) -> Option<bool> {
+        let is_synced = flags & libc::O_DSYNC != 0 || self.options & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
+        is_synced.then_some(flags & libc::O_SYNC != libc::O_SYNC && self.options & libc::RWF_SYNC == 0)
+    }
+
+    /// Lets `execute` write the bytes, and returns their number.
+    pub fn perform(
+        &self,
+        call: &mut Call<'_>,
+        flags: i32,
+        execute: impl FnOnce(&Call<'_>) -> Result<u64, i32>,
+    ) -> Result<u64, i32> {
+        let mut file = &self.file.file;
+        let metadata = file.metadata().map_err(number_of)?;
+        let is_appended = flags & libc::O_APPEND != 0 || self.options & libc::RWF_APPEND != 0;
+        let offset = if is_appended { Some(metadata.len()) } else { self.offset };
+        let offset = offset.or_else(|| file.stream_position().ok()).unwrap_or(0);
+
+        let (range, is_direct) = (offset..offset.saturating_add(self.length), flags & libc::O_DIRECT != 0);
+        call.change(Change::Write { file: metadata, path: path_of(file), range, is_direct }, execute)
+    }
+}
+
+/// Handles a call that writes bytes of the program's memory.
+pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
+    // Without a disk, the end of the call need not be awaited.
+    if call.shared.files.disk_of(write.file.id).is_none() && write.sync(write.file.flags()).is_none() {
+        call.shared.files.appearances.touch(write.file.id, call.scheduler.time_of_day());
+        return Ok(Step::Execute);
+    }
+    copy(call, write)
+}
+
+/// Handles any call that writes. One that includes a sync has its effect when the disk has had its time.
+pub(in super::super) fn copy(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
+    let (file, flags) = (write.file.id, write.file.flags());
+    let sync = write.sync(flags);
+    if sync.is_some() && call.waited.is_none() {
+        let time = syncs::duration(call, Some(file));
+        call.thread.deadline = call.scheduler.after(time);
+    }
+    if sync.is_some() && !call.has_expired() {
+        return Ok(Step::Wait(Waiting::Sleep));
+    }
+    if !matches!(call.waited, Some(Waiting::CrashPoint))
+        && call.reaches(Access::Write, |files| files.relative(file))
+    {
+        return Ok(Step::Wait(Waiting::CrashPoint));
+    }
+
+    write.perform(call, flags, |call| call.execute())?;
+    if let Some(is_data_only) = sync {
+        let pending = syncs::begin(call, Some(file), is_data_only)?;
+        syncs::finish(call, Some(file), pending, true)?;
+    }
+    Ok(Step::Execute)
+}
+
+pub fn truncate(call: &mut Call<'_>, path: u64, length: u64) -> Outcome {
+    let file = call.file_at(libc::AT_FDCWD, path).filter(Metadata::is_file);
+    call.make(file.map(|file| Change::Resize { file, length }))
+}
+
+pub fn ftruncate(call: &mut Call<'_>, number: i32, length: u64) -> Outcome {
+    let file = call.descriptor(number)?.file.metadata().ok().filter(Metadata::is_file);
+    call.make(file.map(|file| Change::Resize { file, length }))
+}
+
+pub fn fallocate(call: &mut Call<'_>, number: i32, mode: i32, offset: u64, length: u64) -> Outcome {
+    const ZEROING: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_ZERO_RANGE;
+    let descriptor = call.descriptor(number)?;
+    let is_known = mode & !(ZEROING | libc::FALLOC_FL_KEEP_SIZE) == 0;
+    require(is_known || call.shared.files.disk_of(descriptor.id).is_none(), libc::EOPNOTSUPP)?;
+
+    let (range, extends) = (offset..offset.saturating_add(length), mode & libc::FALLOC_FL_KEEP_SIZE == 0);
+    let file = descriptor.file.metadata().ok().filter(|_| descriptor.kind == Kind::File);
+    call.make(file.map(|file| Change::Allocate { file, range, zeroes: mode & ZEROING != 0, extends }))
+}

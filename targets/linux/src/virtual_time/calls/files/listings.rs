@@ -1,0 +1,89 @@
+//! The calls that list directories. On ext4 the order depends on a secret of the file system, and here on the seed.
+//!
+//! As there, the position of an entry is a hash of its name, so it stays valid while others come and go.
+#![expect(unsafe_code, reason = "getdents64(2)")]
+
+use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
+use crate::virtual_time::schedule::descriptors::Kind;
+use std::ffi::CStr;
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
+use std::os::fd::AsRawFd;
+
+/// The position after the last entry. Each file system lets a directory have those up to here.
+const END: u64 = (1 << 31) - 2;
+/// The offsets in `linux_dirent64` of the length, the type and the name.
+const LENGTH: usize = 16;
+const KIND: usize = 18;
+const NAME: usize = 19;
+
+pub fn getdents64(call: &mut Call<'_>, number: i32, buffer: u64, room: u32) -> Outcome {
+    list(call, number, buffer, room, |_| {})
+}
+
+/// The older entries have their type at the end.
+pub fn getdents(call: &mut Call<'_>, number: i32, buffer: u64, room: u32) -> Outcome {
+    list(call, number, buffer, room, |entry| entry[KIND..].rotate_left(1))
+}
+
+fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&mut [u8])) -> Outcome {
+    let directory = call.descriptor(number)?;
+    require(directory.kind == Kind::Directory, libc::ENOTDIR)?;
+    let mut file = &directory.file;
+    let mut position = file.stream_position().map_err(number_of)?;
+    if position >= END {
+        return Ok(Step::Return(0));
+    }
+
+    let (appearances, mut entries) = (&mut call.shared.files.appearances, read_all(file).map_err(number_of)?);
+    let mut placed = Vec::from_iter(entries.iter_mut().map(|entry| match name(entry) {
+        b"." => (0, entry),
+        b".." => (1, entry),
+        other => (2 + appearances.hash(other) % (END - 2), entry),
+    }));
+    placed.retain(|(own, _)| *own >= position);
+    placed.sort_unstable_by(|one, other| one.0.cmp(&other.0).then_with(|| name(one.1).cmp(name(other.1))));
+
+    // Entries with one position must be returned together.
+    let (mut bytes, mut groups) = (Vec::new(), placed.chunk_by_mut(|one, other| one.0 == other.0).peekable());
+    let size = |group: &[(u64, &mut Vec<u8>)]| group.iter().map(|(_, entry)| entry.len()).sum::<usize>();
+    while let Some(group) = groups.next_if(|group| bytes.len() + size(group) <= room as usize) {
+        position = groups.peek().map_or(END, |next| next[0].0);
+        for (_, entry) in group {
+            let (_, inode) = appearances.id((directory.id.0, u64::from_ne_bytes(entry.as_chunks().0[0])));
+            entry[..LENGTH].copy_from_slice([inode, position].map(u64::to_ne_bytes).as_flattened());
+            convert(entry);
+            bytes.extend_from_slice(entry);
+        }
+    }
+
+    file.seek(SeekFrom::Start(position)).map_err(number_of)?;
+    require(!bytes.is_empty() || groups.peek().is_none(), libc::EINVAL)?;
+    call.write(buffer, &bytes).map(|()| Step::Return(bytes.len() as i64))
+}
+
+fn name(entry: &[u8]) -> &[u8] {
+    CStr::from_bytes_until_nul(&entry[NAME..]).unwrap_or_default().to_bytes()
+}
+
+fn read_all(mut directory: &File) -> io::Result<Vec<Vec<u8>>> {
+    directory.rewind()?;
+    let mut entries = Vec::new();
+    loop {
+        let mut bytes = vec![0u8; 32 << 10];
+        // SAFETY: the pointer and the length are those of the vector.
+        let length = unsafe {
+            libc::syscall(libc::SYS_getdents64, directory.as_raw_fd(), bytes.as_mut_ptr(), bytes.len())
+        };
+        let mut rest = &bytes[..usize::try_from(length).map_err(|_| io::Error::last_os_error())?];
+        if rest.is_empty() {
+            return Ok(entries);
+        }
+
+        while let Some(&[low, high]) = rest.get(LENGTH..LENGTH + 2)
+            && let Some(entry) = rest.split_off(..usize::from(u16::from_ne_bytes([low, high])).max(NAME))
+        {
+            entries.push(entry.to_vec());
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The calls that map files: code, which gets breakpoints, and data, which a program can then change without a call.
+
+use super::paths::path_of;
+use crate::virtual_time::calls::{Call, Outcome, Step};
+use crate::virtual_time::trace::instructions;
+
+pub fn mmap(
+    call: &mut Call<'_>,
+    _address: u64,
+    length: u64,
+    access: i32,
+    flags: i32,
+    number: i32,
+    offset: u64,
+) -> Outcome {
+    let is_shared = flags & libc::MAP_SHARED != 0;
+    if flags & libc::MAP_ANONYMOUS != 0 || !is_shared && access & libc::PROT_EXEC == 0 {
+        return Ok(Step::Execute);
+    }
+    let (descriptor, address) = (call.descriptor(number)?, call.execute()?);
+
+    if !is_shared {
+        instructions::prepare(
+            call.tracee,
+            address..address + length,
+            offset,
+            descriptor.file.metadata().ok().as_ref(),
+        );
+    } else if let Some((_, disk)) = call.shared.files.disk_of(descriptor.id) {
+        if access & libc::PROT_WRITE == 0 {
+            call.machine.protected.insert((address, descriptor.id), address + length);
+        } else if let Err(error) = disk.map(descriptor.id, &path_of(&descriptor.file)) {
+            return Err(call.give_up("simulate its disk", &error));
+        }
+    }
+    Ok(Step::Execute)
+}
+
+/// Handles a call that makes memory writable. It may be that of another process, or no longer mapped, which only costs time.
+pub fn mprotect(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
+    let before_end = call.machine.protected.range(..(address.saturating_add(length), (0, 0)));
+    for key in Vec::from_iter(before_end.filter(|(_, end)| **end > address).map(|(key, _)| *key)) {
+        call.machine.protected.remove(&key);
+        call.shared.files.map(key.1).map_err(|error| call.give_up("simulate its disk", &error))?;
+    }
+    Ok(Step::Execute)
+}

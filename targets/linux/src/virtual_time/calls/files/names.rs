@@ -1,0 +1,101 @@
+//! The calls that change the names in directories, apart from those that open files.
+
+use crate::disk::internal::{Change, Occupied, Place};
+use crate::virtual_time::calls::{Call, Outcome, Step};
+use crate::virtual_time::schedule::thread::Waiting;
+use crate::virtual_time::storage::Files;
+use history::internal::Access;
+use libc::AT_FDCWD;
+use std::path::Path;
+
+fn free_place(call: &mut Call<'_>, directory: i32, path: u64) -> Option<Place> {
+    call.place_at(directory, path).filter(|place| place.before.is_none())
+}
+
+pub fn mkdir(call: &mut Call<'_>, path: u64) -> Outcome {
+    create(call, AT_FDCWD, path)
+}
+
+/// Handles `mkdirat`, and any other call that makes something new at a path.
+pub fn create(call: &mut Call<'_>, directory: i32, path: u64) -> Outcome {
+    let place = free_place(call, directory, path);
+    call.make(place.map(Change::Create))
+}
+
+pub fn mknod(call: &mut Call<'_>, path: u64, mode: u32) -> Outcome {
+    mknodat(call, AT_FDCWD, path, mode)
+}
+
+pub fn mknodat(call: &mut Call<'_>, directory: i32, path: u64, mode: u32) -> Outcome {
+    call.machine.has_named_pipes |= mode & libc::S_IFMT == libc::S_IFIFO;
+    match mode & libc::S_IFMT {
+        0 | libc::S_IFREG | libc::S_IFIFO => create(call, directory, path),
+        _ => Ok(Step::Execute),
+    }
+}
+
+pub fn symlink(call: &mut Call<'_>, _target: u64, path: u64) -> Outcome {
+    create(call, AT_FDCWD, path)
+}
+
+pub fn symlinkat(call: &mut Call<'_>, _target: u64, directory: i32, path: u64) -> Outcome {
+    create(call, directory, path)
+}
+
+pub fn link(call: &mut Call<'_>, old: u64, new: u64) -> Outcome {
+    linkat(call, AT_FDCWD, old, AT_FDCWD, new, 0)
+}
+
+pub fn linkat(
+    call: &mut Call<'_>,
+    old_directory: i32,
+    old: u64,
+    new_directory: i32,
+    new: u64,
+    flags: i32,
+) -> Outcome {
+    let unfollowed =
+        (flags & libc::AT_SYMLINK_FOLLOW == 0).then(|| call.place_at(old_directory, old)?.before).flatten();
+    let file = unfollowed.or_else(|| call.file_at(old_directory, old));
+    let to = free_place(call, new_directory, new);
+    call.make(file.zip(to).map(|(file, to)| Change::Link { file, to }))
+}
+
+/// Also handles `rmdir`.
+pub fn unlink(call: &mut Call<'_>, path: u64) -> Outcome {
+    unlinkat(call, AT_FDCWD, path)
+}
+
+pub fn unlinkat(call: &mut Call<'_>, directory: i32, path: u64) -> Outcome {
+    let place = call.place_at(directory, path);
+    call.make(place.map(Change::Remove))
+}
+
+pub fn rename(call: &mut Call<'_>, old: u64, new: u64) -> Outcome {
+    renameat2(call, AT_FDCWD, old, AT_FDCWD, new, 0)
+}
+
+pub fn renameat(call: &mut Call<'_>, old_directory: i32, old: u64, new_directory: i32, new: u64) -> Outcome {
+    renameat2(call, old_directory, old, new_directory, new, 0)
+}
+
+pub fn renameat2(
+    call: &mut Call<'_>,
+    old_directory: i32,
+    old: u64,
+    new_directory: i32,
+    new: u64,
+    flags: u32,
+) -> Outcome {
+    let Some((from, to)) = call.place_at(old_directory, old).zip(call.place_at(new_directory, new)) else {
+        return Ok(Step::Execute);
+    };
+    let subject =
+        |files: &Files| Some(Path::new(&files.relative(to.directory)?).join(&to.name).display().to_string());
+    if call.waited.is_none() && call.reaches(Access::Rename, subject) {
+        return Ok(Step::Wait(Waiting::CrashPoint));
+    }
+
+    let occupied = if flags & libc::RENAME_EXCHANGE == 0 { Occupied::Replace } else { Occupied::Exchange };
+    call.make(Some(Change::Rename { from, to, occupied }))
+}

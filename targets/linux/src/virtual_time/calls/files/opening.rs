@@ -1,0 +1,74 @@
+//! The calls that open files, and may create or empty them.
+
+use super::{constant_files, named_pipes};
+use crate::disk::internal::{Change, Place, id_of};
+use crate::virtual_time::calls::{Call, Outcome, Step, require};
+use std::os::unix::fs::FileTypeExt;
+use std::path::PathBuf;
+
+/// How many symbolic links Linux follows for one path.
+const MAX_LINKS: usize = 40;
+
+pub fn open(call: &mut Call<'_>, path: u64, flags: i32) -> Outcome {
+    openat(call, libc::AT_FDCWD, path, flags)
+}
+
+pub fn creat(call: &mut Call<'_>, path: u64) -> Outcome {
+    open(call, path, libc::O_WRONLY | libc::O_CREAT | libc::O_TRUNC)
+}
+
+pub fn openat2(call: &mut Call<'_>, directory: i32, path: u64, how: u64) -> Outcome {
+    let [flags, _mode, resolve] = call.words(how)?;
+    // What is in the cache differs between runs, and callers must be ready to try without this flag.
+    require(resolve & libc::RESOLVE_CACHED == 0, libc::EAGAIN)?;
+    let Some(mut text) = call.tracee.path(path) else { return Ok(Step::Execute) };
+    if resolve & libc::RESOLVE_IN_ROOT != 0 {
+        text = text.strip_prefix("/").unwrap_or(&text).to_owned();
+    }
+    open_path(call, directory, (path, text), flags as i32)
+}
+
+pub fn openat(call: &mut Call<'_>, directory: i32, path: u64, flags: i32) -> Outcome {
+    let Some(text) = call.tracee.path(path) else { return Ok(Step::Execute) };
+    open_path(call, directory, (path, text), flags)
+}
+
+fn open_path(call: &mut Call<'_>, directory: i32, (address, path): (u64, PathBuf), flags: i32) -> Outcome {
+    if let Some(outcome) = constant_files::open(call, directory, &path, flags) {
+        return outcome;
+    }
+    let is_nameless = flags & libc::O_TMPFILE == libc::O_TMPFILE;
+    let may_change = flags & (libc::O_CREAT | libc::O_TRUNC) != 0 || is_nameless;
+    if flags & libc::O_PATH != 0 || !may_change && !call.machine.has_named_pipes {
+        return Ok(Step::Execute);
+    }
+
+    let change = match call.find(directory, &path).and_then(|handle| Some((handle.metadata().ok()?, handle)))
+    {
+        Some((file, handle)) if file.file_type().is_fifo() => {
+            return named_pipes::open(call, &handle, (directory, address), flags);
+        }
+        // The mounted disk has no such files either, and programs do without them.
+        Some((directory, _)) if is_nameless && call.shared.files.disk_of(id_of(&directory)).is_some() => {
+            return Err(libc::EOPNOTSUPP);
+        }
+        Some((file, _)) => {
+            (file.is_file() && flags & libc::O_TRUNC != 0).then_some(Change::Resize { file, length: 0 })
+        }
+        None if flags & libc::O_CREAT == 0 => None,
+        None => place_of_new(call, directory, path).map(Change::Create),
+    };
+    call.make(change)
+}
+
+/// Returns where a file is created. That is the target of a link that leads to nothing.
+fn place_of_new(call: &mut Call<'_>, directory: i32, mut path: PathBuf) -> Option<Place> {
+    for _ in 0..=MAX_LINKS {
+        let place = call.place(directory, &path)?;
+        if place.before.is_none() {
+            return Some(place);
+        }
+        path = path.parent()?.join(place.path.read_link().ok()?);
+    }
+    None
+}

@@ -1,0 +1,82 @@
+//! Finds the files that the paths of a program name, which has its own view of the file system.
+#![expect(unsafe_code, reason = "openat2(2)")]
+
+use crate::disk::internal::{Place, id_of};
+use crate::virtual_time::calls::{Call, number_of, result_of};
+use crate::virtual_time::trace::tracee::borrow;
+use crate::virtual_time::trace::vdso::SCRATCH;
+use std::ffi::CString;
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+/// Returns a path by which this process reaches an open file.
+pub fn path_of(file: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
+}
+
+impl Call<'_> {
+    /// Returns a handle of the file with a path that begins at the descriptor `directory`.
+    pub(super) fn find(&mut self, directory: i32, path: &Path) -> Option<File> {
+        let base = match directory {
+            _ if path.is_absolute() => format!("/proc/{}/root", self.tracee.0),
+            libc::AT_FDCWD => format!("/proc/{}/cwd", self.tracee.0),
+            number => format!("/proc/{}/fd/{number}", self.tracee.0),
+        };
+        let base = File::options().read(true).custom_flags(libc::O_PATH).open(base).ok()?;
+        let relative = path.strip_prefix("/").unwrap_or(path);
+        if relative.as_os_str().is_empty() {
+            return Some(base);
+        }
+
+        match open_without_links(&base, relative).map_err(number_of) {
+            Err(libc::ELOOP) => self.find_as_program(directory, path),
+            found => found.ok(),
+        }
+    }
+
+    /// Lets the program follow a path. Links such as `/proc/self` lead elsewhere for anything else.
+    fn find_as_program(&mut self, directory: i32, path: &Path) -> Option<File> {
+        self.write(SCRATCH, &[path.as_os_str().as_bytes(), &[0]].concat()).ok()?;
+        let arguments = [directory as u64, SCRATCH, libc::O_PATH as u64];
+        let number = result_of(self.system_call.precede_with(libc::SYS_openat, &arguments)).ok()?;
+
+        let handle = borrow(&self.scheduler.process(self.thread.leader).handle, number as i32);
+        self.system_call.precede_with(libc::SYS_close, &[number]);
+        handle.ok().map(File::from)
+    }
+
+    /// Returns the file with the path at an address, or with null that of the descriptor itself.
+    pub(super) fn file_at(&mut self, directory: i32, address: u64) -> Option<Metadata> {
+        let path = if address == 0 { PathBuf::new() } else { self.tracee.path(address)? };
+        self.find(directory, &path)?.metadata().ok()
+    }
+
+    /// Returns the entry of a directory that has a path. Only the directory must exist.
+    pub(super) fn place(&mut self, directory: i32, path: &Path) -> Option<Place> {
+        let (handle, name) = (self.find(directory, path.parent()?)?, path.file_name()?.to_owned());
+        let (directory, path) = (id_of(&handle.metadata().ok()?), path_of(&handle).join(&name));
+        Some(Place { directory, name, before: fs::symlink_metadata(&path).ok(), path, _handle: handle })
+    }
+
+    pub(super) fn place_at(&mut self, directory: i32, address: u64) -> Option<Place> {
+        self.place(directory, &self.tracee.path(address)?)
+    }
+}
+
+fn open_without_links(base: &File, path: &Path) -> io::Result<File> {
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    // The flags, the mode and the way to resolve.
+    let how = [(libc::O_PATH | libc::O_CLOEXEC) as u64, 0, libc::RESOLVE_NO_SYMLINKS];
+
+    // SAFETY: the text ends with a null, `how` has the layout of `open_how`, and nothing else owns a new descriptor.
+    unsafe {
+        match libc::syscall(libc::SYS_openat2, base.as_raw_fd(), path.as_ptr(), &how, size_of_val(&how)) {
+            ..0 => Err(io::Error::last_os_error()),
+            number => Ok(File::from_raw_fd(number as i32)),
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The calls that describe files and set their times. What would differ from one run to the next is replaced: real times, the
+//! numbers of devices and inodes, and free space.
+
+use crate::disk::internal::{FileId, id_of};
+use crate::virtual_time::calls::{Call, Outcome, Step};
+use crate::virtual_time::schedule::clock::SECOND;
+
+/// The fields of `statfs` after the type: 256 GiB in blocks of 4 KiB, of which half are free; as many of 16 million files; no id;
+/// the longest name; and the size of a fragment.
+const SPACE: [u64; 9] = [4096, 1 << 26, 1 << 25, 1 << 25, 1 << 24, 1 << 23, 0, 255, 4096];
+/// The file systems that are the same on each machine: those of `/proc`, `/sys`, `/dev/shm`, terminals, pipes and sockets.
+const USUAL_TYPES: [u64; 6] = [0x9fa0, 0x6265_6572, 0x0102_1994, 0x1cd1, 0x5049_5045, 0x534f_434b];
+const EXT4: u64 = 0xef53;
+
+/// Also handles `fstatfs`. Servers derive their limits from the free space, which anything on this machine can change.
+pub fn statfs(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
+    call.execute()?;
+    let [kind] = call.words(result)?;
+    call.write_words(result, [if USUAL_TYPES.contains(&kind) { kind } else { EXT4 }])?;
+    call.write_words(result + 8, SPACE).map(|()| Step::Execute)
+}
+
+/// Also handles `lstat` and `fstat`.
+pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
+    let Ok(_) = call.execute() else { return Ok(Step::Execute) };
+    let mut words: [u64; 15] = call.words(result)?;
+    let [device, inode, _links, mode, _, _, _, _, _, times @ ..] = &mut words;
+
+    (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, times);
+    call.write_words(result, words).map(|()| Step::Execute)
+}
+
+pub fn newfstatat(call: &mut Call<'_>, _directory: i32, path: u64, result: u64) -> Outcome {
+    stat(call, path, result)
+}
+
+pub fn statx(
+    call: &mut Call<'_>,
+    _directory: i32,
+    _path: u64,
+    _flags: i32,
+    _wanted: u32,
+    result: u64,
+) -> Outcome {
+    let Ok(_) = call.execute() else { return Ok(Step::Execute) };
+    let mut words: [u64; 19] = call.words(result)?;
+    let [_, _, _, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
+
+    let real = (libc::makedev(*device as u32, (*device >> 32) as u32), *inode);
+    let shown = disguise(call, real, (*mode >> 32) as u32, times);
+    (*device, *inode, *mount) =
+        (u64::from(libc::major(shown.0)) | u64::from(libc::minor(shown.0)) << 32, shown.1, shown.0);
+    call.write_words(result, words).map(|()| Step::Execute)
+}
+
+/// Replaces the times of a file, each of which has seconds and nanoseconds. Returns the numbers that it shows.
+fn disguise(call: &mut Call<'_>, file: FileId, mode: u32, times: &mut [u64]) -> FileId {
+    let (appearances, now) = (&mut call.shared.files.appearances, call.scheduler.time_of_day());
+    for [seconds, nanos] in times.as_chunks_mut().0 {
+        let real = (*seconds as i64).saturating_mul(SECOND as i64).saturating_add(i64::from(*nanos as u32));
+        if let Some(time) = appearances.time(file, real, mode & libc::S_IFMT == libc::S_IFREG, now) {
+            (*seconds, *nanos) = (time / SECOND, time % SECOND);
+        }
+    }
+    appearances.id(file)
+}
+
+/// Also handles `utimes`.
+pub fn utime(call: &mut Call<'_>, path: u64) -> Outcome {
+    utimensat(call, libc::AT_FDCWD, path)
+}
+
+/// Also handles `futimesat`. The kernel gives the file its real time, or the one that the program names.
+pub fn utimensat(call: &mut Call<'_>, directory: i32, path: u64) -> Outcome {
+    if let Some(file) = call.file_at(directory, path) {
+        call.shared.files.appearances.touch(id_of(&file), call.scheduler.time_of_day());
+    }
+    Ok(Step::Execute)
+}

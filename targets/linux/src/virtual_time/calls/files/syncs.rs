@@ -1,0 +1,132 @@
+//! The calls that make data durable. Each covers what was written before it, has its effect when its virtual time is over, and
+//! never reaches the real disk.
+
+use crate::disk::internal::{FileId, PendingSync};
+use crate::virtual_time::calls::{Call, Outcome, Step, require};
+use crate::virtual_time::schedule::descriptors::Kind;
+use crate::virtual_time::schedule::thread::Waiting;
+use history::internal::Access;
+
+/// How long a sync takes, in nanoseconds: as on a solid-state disk.
+const SHORTEST_SYNC: u64 = 300_000;
+const LONGEST_SYNC: u64 = 1_500_000;
+/// How long `fsync` takes where that is not drawn.
+const CONSTANT_SYNC: u64 = 500_000;
+
+/// What a call makes durable.
+#[derive(Clone, Copy)]
+struct Scope {
+    /// `None` for the whole disk of the machine.
+    file: Option<FileId>,
+    is_data_only: bool,
+    can_fail: bool,
+}
+
+pub fn fsync(call: &mut Call<'_>, number: i32) -> Outcome {
+    sync_descriptor(call, number, false)
+}
+
+pub fn fdatasync(call: &mut Call<'_>, number: i32) -> Outcome {
+    sync_descriptor(call, number, true)
+}
+
+fn sync_descriptor(call: &mut Call<'_>, number: i32, is_data_only: bool) -> Outcome {
+    // Another thread may have closed the descriptor in the meantime.
+    let file = if let Some(Waiting::Sync { file, .. }) = call.waited {
+        file
+    } else {
+        let descriptor = call.descriptor(number)?;
+        if !matches!(descriptor.kind, Kind::File | Kind::Directory) || descriptor.flags() & libc::O_PATH != 0
+        {
+            return Ok(Step::Execute);
+        }
+        Some(descriptor.id)
+    };
+    let shortest = if call.machine.profile.draws_sync_times { 0 } else { CONSTANT_SYNC };
+    await_disk(call, Scope { file, is_data_only, can_fail: true }, shortest)
+}
+
+pub fn sync(call: &mut Call<'_>) -> Outcome {
+    await_disk(call, Scope { file: None, is_data_only: false, can_fail: false }, 0)
+}
+
+pub fn syncfs(call: &mut Call<'_>, number: i32) -> Outcome {
+    call.descriptor(number)?;
+    await_disk(call, Scope { file: None, is_data_only: false, can_fail: true }, 0)
+}
+
+/// It promises nothing, so the kernel only checks its arguments.
+pub fn sync_file_range(call: &mut Call<'_>, number: u64, offset: u64, length: u64, flags: u32) -> Outcome {
+    const KNOWN: u32 =
+        libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    call.execute_with(&[number, offset, length, (flags & !KNOWN).into()]).map(|_| Step::Execute)
+}
+
+pub fn msync(call: &mut Call<'_>, address: u64, _length: u64, flags: i32) -> Outcome {
+    let file = if let Some(Waiting::Sync { file, .. }) = call.waited {
+        file
+    } else {
+        let is_sync = flags & !libc::MS_INVALIDATE == libc::MS_SYNC && address.is_multiple_of(4096);
+        let Some(mapping) = is_sync.then(|| call.tracee.shared_mapping(address)).flatten() else {
+            return Ok(Step::Execute);
+        };
+        // The name by which it was mapped may be gone.
+        Some(call.shared.files.with_inode(mapping.inode))
+    };
+    await_disk(call, Scope { file, is_data_only: true, can_fail: true }, 0)
+}
+
+fn await_disk(call: &mut Call<'_>, Scope { file, is_data_only, can_fail }: Scope, shortest: u64) -> Outcome {
+    let (pending, is_counted) = if let Some(Waiting::Sync { pending, is_counted, .. }) = call.waited.take() {
+        (pending, is_counted)
+    } else {
+        let time = duration(call, file).max(shortest);
+        call.thread.deadline = call.scheduler.after(time);
+        (begin(call, file, is_data_only)?, false)
+    };
+
+    if !call.has_expired() {
+        return Ok(Step::Wait(Waiting::Sync { file, pending, is_counted }));
+    }
+    if !is_counted && call.reaches(Access::Sync, |files| files.relative(file?)) {
+        return Ok(Step::Wait(Waiting::Sync { file, pending, is_counted: true }));
+    }
+    finish(call, file, pending, can_fail).map(|()| Step::Return(0))
+}
+
+/// Draws how long the disk takes to sync this file, or all.
+pub fn duration(call: &mut Call<'_>, file: Option<FileId>) -> u64 {
+    if !call.machine.profile.draws_sync_times {
+        return 0;
+    }
+    let files = &mut call.shared.files;
+    let time = files.rng.between(SHORTEST_SYNC, LONGEST_SYNC);
+
+    let disk = files.disks.get_mut(&call.machine.host).filter(|disk| file.is_none_or(|file| disk.has(file)));
+    let Some(disk) = disk else { return time };
+    disk.counters.delayed_syncs += u64::from(!disk.faults.sync_delay.is_zero());
+    time + disk.faults.sync_delay.as_nanos() as u64
+}
+
+/// Begins a sync; `None` if its file is on no disk.
+pub fn begin(
+    call: &mut Call<'_>,
+    file: Option<FileId>,
+    is_data_only: bool,
+) -> Result<Option<Box<PendingSync>>, i32> {
+    let pending =
+        call.shared.files.begin_sync(call.machine.host, file, is_data_only, call.shared.network.now);
+    Ok(pending.map_err(|error| call.give_up("simulate its disk", &error))?.map(Box::new))
+}
+
+pub fn finish(
+    call: &mut Call<'_>,
+    file: Option<FileId>,
+    pending: Option<Box<PendingSync>>,
+    can_fail: bool,
+) -> Result<(), i32> {
+    let Some(pending) = pending else { return Ok(()) };
+    let has_succeeded =
+        call.shared.files.finish_sync(call.machine.host, file, *pending, can_fail, call.shared.network.now);
+    require(has_succeeded.map_err(|error| call.give_up("simulate its disk", &error))?, libc::EIO)
+}

@@ -1,0 +1,191 @@
+//! futex(2). No thread waits in the kernel, so the supervisor has the queues.
+
+use super::{Call, Outcome, Step, require};
+use crate::virtual_time::NEVER;
+use crate::virtual_time::schedule::clock::Clock;
+use crate::virtual_time::schedule::thread::{FutexWait, Thread, Waiting};
+use crate::virtual_time::trace::tracee::Tracee;
+use libc::{FUTEX_OWNER_DIED, FUTEX_TID_MASK, FUTEX_WAITERS};
+use std::cell::OnceCell;
+
+const ALL_BITS: u32 = u32::MAX;
+const PAGE: u64 = 4096;
+
+/// A word in the caller's memory.
+#[derive(Clone, Copy)]
+struct Futex {
+    address: u64,
+    is_shared: bool,
+}
+
+/// `timeout` is a second count for the operations on two words.
+pub fn futex(
+    call: &mut Call<'_>,
+    address: u64,
+    operation: i32,
+    value: u32,
+    timeout: u64,
+    other: u64,
+    last: u32,
+) -> Outcome {
+    let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
+    let (futex, other) = (Futex { address, is_shared }, Futex { address: other, is_shared });
+    let clock = if operation & libc::FUTEX_CLOCK_REALTIME == 0 { Clock::Monotonic } else { Clock::TimeOfDay };
+    require(address.is_multiple_of(4), libc::EINVAL)?;
+
+    let woken = match operation & libc::FUTEX_CMD_MASK {
+        libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET if last == 0 => return Err(libc::EINVAL),
+        libc::FUTEX_WAIT => return futex.wait(call, value, ALL_BITS, timeout, None),
+        libc::FUTEX_WAIT_BITSET => return futex.wait(call, value, last, timeout, Some(clock)),
+        libc::FUTEX_WAKE => futex.wake(call, value, ALL_BITS),
+        libc::FUTEX_WAKE_BITSET => futex.wake(call, value, last),
+        libc::FUTEX_WAKE_OP => {
+            let wakes_other = other.operate(call, last)?;
+            futex.wake(call, value, ALL_BITS)
+                + if wakes_other { other.wake(call, timeout as u32, ALL_BITS) } else { 0 }
+        }
+        libc::FUTEX_CMP_REQUEUE if futex.read(call)? != last => return Err(libc::EAGAIN),
+        libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => futex.requeue(call, value, other, timeout as u32),
+        libc::FUTEX_LOCK_PI => return futex.lock(call, Some((timeout, Clock::TimeOfDay))),
+        libc::FUTEX_LOCK_PI2 => return futex.lock(call, Some((timeout, clock))),
+        libc::FUTEX_TRYLOCK_PI => return futex.lock(call, None),
+        libc::FUTEX_UNLOCK_PI => return futex.unlock(call),
+        libc::FUTEX_WAIT_REQUEUE_PI | libc::FUTEX_CMP_REQUEUE_PI => {
+            let difference = "FUTEX_WAIT_REQUEUE_PI is absent from the simulator, and has failed with ENOSYS";
+            call.machine.differences.insert(difference.to_owned());
+            return Err(libc::ENOSYS);
+        }
+        _ => return Err(libc::ENOSYS),
+    };
+    Ok(Step::Return(woken as i64))
+}
+
+/// Returns the file and the offset of a word in shared memory, which are the same in each process.
+fn place_of(tracee: Tracee, address: u64) -> Option<(u64, u64)> {
+    tracee
+        .shared_mapping(address)
+        .map(|mapping| (mapping.inode, mapping.offset + address - mapping.range.start))
+}
+
+impl Futex {
+    fn read(self, call: &Call<'_>) -> Result<u32, i32> {
+        call.tracee.integer(self.address).ok_or(libc::EFAULT)
+    }
+
+    fn write(self, call: &Call<'_>, value: u32) -> Result<(), i32> {
+        call.write(self.address, &value.to_ne_bytes())
+    }
+
+    fn waiting(self, expected: u32, bits: u32) -> Waiting {
+        let Futex { address, is_shared } = self;
+        Waiting::Futex(FutexWait {
+            address,
+            expected,
+            bits,
+            is_shared,
+            place: OnceCell::new(),
+            is_woken: false,
+        })
+    }
+
+    /// Returns the threads that wait on it, those that have waited longest first.
+    fn waiters<'c>(self, call: &'c mut Call<'_>, bits: u32) -> impl Iterator<Item = &'c mut Thread> {
+        let (tracee, leader, own) = (call.tracee, call.thread.leader, OnceCell::new());
+        call.scheduler.threads.iter_mut().filter_map(move |thread| {
+            let (other, is_sibling) = (thread.tracee, thread.leader == leader);
+            let wait = thread.futex().filter(|wait| wait.bits & bits != 0)?;
+
+            // Reading the mappings is slow, so all else is compared first.
+            let is_same_word = || {
+                let own = own.get_or_init(|| place_of(tracee, self.address));
+                own.is_some() && own == wait.place.get_or_init(|| place_of(other, wait.address))
+            };
+            let may_share = self.is_shared && wait.is_shared && wait.address % PAGE == self.address % PAGE;
+            (is_sibling && wait.address == self.address || may_share && is_same_word())
+                .then_some(&mut **thread)
+        })
+    }
+
+    /// `clock` is that of an absolute time limit.
+    fn wait(
+        self,
+        call: &mut Call<'_>,
+        expected: u32,
+        bits: u32,
+        timeout: u64,
+        clock: Option<Clock>,
+    ) -> Outcome {
+        let waiting = match call.waited.take() {
+            Some(Waiting::Futex(FutexWait { is_woken: true, .. })) => return Ok(Step::Return(0)),
+            Some(waiting) => waiting,
+            None => {
+                let (timeout, scheduler) = (call.timeout(timeout)?, &call.scheduler);
+                require(self.read(call)? == expected, libc::EAGAIN)?;
+                let end =
+                    |time| clock.map_or_else(|| scheduler.after(time), |clock| scheduler.until(time, clock));
+                (call.thread.deadline, call.thread.idle_calls) = (timeout.map_or(NEVER, end), 0);
+                self.waiting(expected, bits)
+            }
+        };
+        call.wait(waiting, libc::ETIMEDOUT)
+    }
+
+    /// Linux compares the count only after it has woken a thread.
+    fn wake(self, call: &mut Call<'_>, count: u32, bits: u32) -> usize {
+        self.waiters(call, bits).take((count as i32).max(1) as usize).map(Thread::wake_from_futex).count()
+    }
+
+    fn requeue(self, call: &mut Call<'_>, to_wake: u32, other: Futex, to_move: u32) -> usize {
+        let woken = if to_wake == 0 { 0 } else { self.wake(call, to_wake, ALL_BITS) };
+        let place = other.is_shared.then(|| place_of(call.tracee, other.address)).flatten();
+        let moved = self.waiters(call, ALL_BITS).take(to_move as usize).filter_map(Thread::futex);
+        woken + moved.map(|wait| (wait.address, wait.place) = (other.address, place.into())).count()
+    }
+
+    /// Changes the word as `FUTEX_WAKE_OP` does. Returns whether its former value meets the condition.
+    fn operate(self, call: &Call<'_>, encoded: u32) -> Result<bool, i32> {
+        let (old, code) = (self.read(call)? as i32, encoded as i32);
+        let (operand, bound) = (code << 8 >> 20, code << 20 >> 20);
+        let operand = if code < 0 { 1 << (operand & 31) } else { operand };
+
+        let values = [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
+        self.write(call, *values.get((encoded >> 28 & 7) as usize).ok_or(libc::ENOSYS)? as u32)?;
+        let conditions = [old == bound, old != bound, old < bound, old <= bound, old > bound, old >= bound];
+        conditions.get((encoded >> 24 & 15) as usize).copied().ok_or(libc::ENOSYS)
+    }
+
+    /// Takes a lock with priority inheritance, which has the id of its owner. It waits only if it has a `limit`, which may be null.
+    fn lock(self, call: &mut Call<'_>, limit: Option<(u64, Clock)>) -> Outcome {
+        let (word, own) = (self.read(call)?, call.thread.id as u32);
+        let owner = word & FUTEX_TID_MASK;
+        if owner == own {
+            return if call.waited.is_some() { Ok(Step::Return(0)) } else { Err(libc::EDEADLK) };
+        }
+        if owner == 0 {
+            let waiters = self.waiters(call, ALL_BITS).next().map_or(0, |_| FUTEX_WAITERS);
+            return self.write(call, own | waiters | word & FUTEX_OWNER_DIED).map(|()| Step::Return(0));
+        }
+
+        self.write(call, word | FUTEX_WAITERS)?;
+        require(call.scheduler.threads.iter().any(|thread| thread.id as u32 == owner), libc::ESRCH)?;
+        let (timeout, clock) = limit.ok_or(libc::EAGAIN)?;
+        call.thread.deadline = call.timeout(timeout)?.map_or(NEVER, |time| call.scheduler.until(time, clock));
+        require(!call.has_expired(), libc::ETIMEDOUT)?;
+
+        // The C library would take `EINTR` for success.
+        if call.thread.is_interrupted(0) {
+            call.system_call.rewind();
+            return Ok(Step::Execute);
+        }
+        Ok(Step::Wait(self.waiting(word | FUTEX_WAITERS, ALL_BITS)))
+    }
+
+    fn unlock(self, call: &mut Call<'_>) -> Outcome {
+        require(self.read(call)? & FUTEX_TID_MASK == call.thread.id as u32, libc::EPERM)?;
+        let word = self.waiters(call, ALL_BITS).next().map_or(0, |heir| {
+            heir.wake_from_futex();
+            heir.id as u32 | FUTEX_WAITERS
+        });
+        self.write(call, word).map(|()| Step::Return(0))
+    }
+}

@@ -1,0 +1,53 @@
+//! What the handlers of one sandbox remember between calls.
+
+use super::Shared;
+use super::async_io::AsyncIo;
+use crate::disk::internal::FileId;
+use crate::virtual_time::profile::Profile;
+use crate::virtual_time::requests::Host;
+use crate::virtual_time::trace::tracee::Tracee;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+#[derive(Debug)]
+pub struct Machine {
+    pub host: Host,
+    pub profile: Profile,
+    pub shared: Rc<RefCell<Shared>>,
+    /// How often it has lost its power.
+    pub boots: u64,
+    /// The requests that wait for the world, each with its thread.
+    pub requests: Vec<(Tracee, Vec<u8>)>,
+    /// Whether a thread has reached a crash point, so that no other may run.
+    pub is_held: bool,
+    /// Whether `open` may have to wait. Until then, its path need not be looked up.
+    pub has_named_pipes: bool,
+    /// Whether a program uses inotify(7), which calls that do not stop can make ready.
+    pub watches_files: bool,
+    /// Why a seed may not repeat its programs, and the differences from Linux that they have met.
+    pub inexact: Option<String>,
+    pub differences: BTreeSet<String>,
+    pub(super) async_io: AsyncIo,
+    /// The files of disks that are mapped and could be made writable, by the beginnings of their mappings, with the ends.
+    pub(super) protected: BTreeMap<(u64, FileId), u64>,
+}
+
+impl Machine {
+    pub fn new(host: Host, profile: Profile, shared: &Rc<RefCell<Shared>>) -> Machine {
+        Machine {
+            host,
+            profile,
+            shared: Rc::clone(shared),
+            boots: 0,
+            requests: Vec::new(),
+            is_held: false,
+            has_named_pipes: false,
+            watches_files: false,
+            inexact: None,
+            differences: BTreeSet::new(),
+            async_io: AsyncIo::default(),
+            protected: BTreeMap::new(),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! What outlasts the programs on machines: the network, the disks and the crash points.
+
+use crate::disk::internal::Mirror;
+use crate::net::requests::Tamperer;
+use crate::virtual_time::network::Network;
+use crate::virtual_time::requests::{Answer, Host, Request};
+use crate::virtual_time::storage::{CrashPoints, Files};
+use history::Rng;
+use std::cell::RefCell;
+use std::io;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// So many recorded packets fit into the room for an answer.
+const PACKETS_PER_ANSWER: usize = 5_000;
+
+/// What the machines of a world share.
+#[derive(Debug)]
+pub struct Shared {
+    pub network: Network,
+    pub files: Files,
+    pub crash_points: CrashPoints,
+}
+
+impl Shared {
+    /// Creates a network without machines. `control_port` is the port at which no fault affects the controller.
+    pub fn new(control_port: u16, rng: &Rng) -> Result<Rc<RefCell<Shared>>, String> {
+        let network =
+            Network::new(control_port, rng.split("network")).map_err(|error| format!("epoll: {error}"))?;
+        let (files, crash_points) =
+            (Files::new(rng.split("disks")), CrashPoints::new(rng.split("crash points")));
+        Ok(Rc::new(RefCell::new(Shared { network, files, crash_points })))
+    }
+
+    /// Lets a directory be the disk of a machine, in place of an earlier one. What it contains is durable.
+    pub fn mount(&mut self, host: Host, directory: &Path) -> Result<(), String> {
+        self.files.mount(host, directory).map_err(|error| error.to_string())
+    }
+
+    /// Executes a request that concerns only the network, a disk or the crash points.
+    pub fn execute(&mut self, request: Request) -> Result<Answer, String> {
+        let network = &mut self.network;
+        Ok(match request {
+            Request::SetFaults(links) => {
+                links.into_iter().for_each(|(ends, faults)| network.set_faults(ends, faults));
+                Answer::Done
+            }
+            Request::Traffic(links) => {
+                Answer::Traffic(links.into_iter().map(|ends| network.counts(ends)).collect())
+            }
+            Request::Services => Answer::Services(network.services.values().cloned().collect()),
+            Request::LastData => {
+                Answer::Ago(network.last_data.map(|then| Duration::from_nanos(network.now - then)))
+            }
+            Request::TakePackets => {
+                let count = network.traced.len().min(PACKETS_PER_ANSWER);
+                Answer::Packets(network.now, network.traced.drain(..count).collect())
+            }
+            Request::ResetConnections { host, others, accepted_only, port } => {
+                Answer::Count(network.reset_connections(host, &others, accepted_only.then_some(port)))
+            }
+            Request::Tamper(number, rule) => {
+                network.tamperers.insert(number, Tamperer::new(rule));
+                Answer::Done
+            }
+            Request::TakeHits(number, ends) => {
+                let hits = network.tamperers.get_mut(&number).map(Tamperer::take_hits);
+                if ends {
+                    network.tamperers.remove(&number);
+                    network.release(None);
+                }
+                Answer::Hits(hits.unwrap_or_default())
+            }
+
+            Request::SetDiskModel(host, model) => {
+                self.with_disk(host, |disk| disk.set_model(model).map(|()| Answer::Done))?
+            }
+            Request::CutPower(host, tear) => {
+                let cut = self.files.rebuild(host, |files| files.disk_at(host, network.now)?.cut_power(tear));
+                Answer::Cut(cut.map_err(|error| error.to_string())?)
+            }
+            Request::Disk(host, faults) => self.with_disk(host, |disk| {
+                disk.faults = faults.unwrap_or(disk.faults);
+                Ok(Answer::Disk(disk.all_counters()))
+            })?,
+
+            Request::Await(points) => {
+                self.crash_points.set(points);
+                Answer::Done
+            }
+            Request::TakeReached => Answer::Reached(std::mem::take(&mut self.crash_points.reached)),
+            other => return Err(format!("this request has no handler; please report this bug: {other:?}")),
+        })
+    }
+
+    fn with_disk<T>(
+        &mut self,
+        host: Host,
+        act: impl FnOnce(&mut Mirror) -> io::Result<T>,
+    ) -> Result<T, String> {
+        self.files.disk_at(host, self.network.now).and_then(act).map_err(|error| error.to_string())
+    }
+}

@@ -1,0 +1,102 @@
+//! signalfd(2).
+
+use super::transfer::Transfer;
+use super::{Call, Outcome, Step, require, signals};
+use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
+use crate::virtual_time::schedule::signals::{SignalFile, pending};
+use crate::virtual_time::schedule::thread::Waiting;
+use crate::virtual_time::trace::channel::take_token;
+use crate::virtual_time::trace::vdso::SCRATCH;
+
+/// The size of `siginfo_t` and of `signalfd_siginfo`.
+const INFO: usize = 128;
+
+pub fn signalfd(call: &mut Call<'_>, number: i32, set: u64, size: u64) -> Outcome {
+    signalfd4(call, number, set, size, 0)
+}
+
+pub fn signalfd4(call: &mut Call<'_>, mut number: i32, set: u64, size: u64, flags: i32) -> Outcome {
+    require(size == 8, libc::EINVAL)?;
+    let [signals] = call.words(set)?;
+    call.scheduler.signal_files.retain(|file| !file.channel.is_abandoned());
+
+    if number == -1 {
+        let mut channel;
+        (channel, number) = call.open_channel(flags)?;
+        channel.block_writes();
+        call.scheduler.signal_files.push(SignalFile {
+            users: Vec::new(),
+            signals,
+            channel,
+            has_token: false,
+        });
+    }
+
+    let descriptor = call.descriptor(number)?;
+    let place = refresh(call, &descriptor).ok_or(libc::EINVAL)?;
+    call.scheduler.signal_files[place].signals = signals;
+    refresh(call, &descriptor);
+    Ok(Step::Return(number.into()))
+}
+
+/// Lets a descriptor show the signals of the caller, if it is such a one. Returns its place.
+pub(super) fn refresh(call: &mut Call<'_>, descriptor: &Descriptor) -> Option<usize> {
+    let files = &mut call.scheduler.signal_files;
+    let place = files
+        .iter()
+        .position(|file| descriptor.kind == Kind::Socket && file.channel.inode == descriptor.id.1)?;
+    let (file, pending) = (&mut files[place], pending(call.tracee));
+
+    file.users.extend(Some(call.thread.leader).filter(|leader| !file.users.contains(leader)));
+    if pending & file.signals == 0 && std::mem::take(&mut file.has_token) {
+        take_token(&descriptor.file);
+    }
+    file.show(pending);
+    Some(place)
+}
+
+/// Reads the descriptor at this place.
+pub(super) fn read(call: &mut Call<'_>, place: usize, transfer: &Transfer) -> Outcome {
+    require(transfer.length() >= INFO, libc::EINVAL)?;
+    let mut done = 0;
+    while call.scheduler.signal_files[place].has_token && done + INFO <= transfer.length() {
+        // The set, a time limit of zero, and the room for the result.
+        let (set, limit, result) = (SCRATCH, SCRATCH + 8, SCRATCH + 24);
+        call.write_words(set, [call.scheduler.signal_files[place].signals, 0, 0])?;
+        if done > 0 {
+            call.system_call.enter_again();
+        }
+        call.system_call.substitute(libc::SYS_rt_sigtimedwait, &[set, result, limit, 8]);
+        signals::complete_info(call, result);
+
+        transfer.scatter(call, done, &converted(&call.tracee.bytes(result, INFO).ok_or(libc::EFAULT)?))?;
+        done += INFO;
+        refresh(call, &transfer.descriptor);
+    }
+
+    if done > 0 {
+        return Ok(Step::Return(done as i64));
+    }
+    require(transfer.may_wait(), libc::EAGAIN)?;
+    call.wait(Waiting::Signal, libc::EAGAIN)
+}
+
+/// Turns a `siginfo_t` into a `signalfd_siginfo`.
+fn converted(taken: &[u8]) -> [u8; INFO] {
+    let [signal, code] = [0, 2].map(|place| i32::from_ne_bytes(taken.as_chunks().0[place]));
+    // Each field has its two offsets and its length. A value is reported both as a number and as an address.
+    let (head, sender, number, address) = ((0, 0, 12), (16, 12, 8), (24, 44, 4), (24, 48, 8));
+    let fields: &[(usize, usize, usize)] = match code {
+        libc::SI_TIMER => &[head, (16, 24, 4), (20, 32, 4), number, address],
+        ..=-1 => &[head, sender, number, address],
+        1..=6 if signal == libc::SIGCHLD => &[head, sender, (24, 40, 4)],
+        1..=6 => &[head, (16, 28, 4), (24, 20, 4)],
+        _ => &[head, sender],
+    };
+
+    let mut info = [0; INFO];
+    fields
+        .iter()
+        .for_each(|(from, to, length)| info[*to..][..*length].copy_from_slice(&taken[*from..][..*length]));
+    info
+}

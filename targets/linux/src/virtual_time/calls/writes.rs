@@ -1,0 +1,126 @@
+//! The calls that write to a descriptor of any kind.
+
+use super::files::changes::{self, FileWrite};
+use super::transfer::{Transfer, without_blocking};
+use super::{Call, Outcome, Step, number_of, require, signal_files, sockets};
+use crate::virtual_time::schedule::descriptors::Kind;
+use crate::virtual_time::schedule::timers::TimerId;
+use crate::virtual_time::trace::{channel, streams};
+use libc::POLLOUT;
+use std::io::Write;
+
+pub fn write(call: &mut Call<'_>, number: i32, buffer: u64, length: u64) -> Outcome {
+    let transfer = Transfer::new(call, number, vec![[buffer, length]])?;
+    write_any(call, &transfer, None, 0)
+}
+
+pub fn writev(call: &mut Call<'_>, number: i32, buffers: u64, count: u64) -> Outcome {
+    pwritev2(call, number, buffers, count, -1, 0, 0)
+}
+
+pub fn pwrite64(call: &mut Call<'_>, number: i32, buffer: u64, length: u64, offset: u64) -> Outcome {
+    let transfer = Transfer::new(call, number, vec![[buffer, length]])?;
+    write_any(call, &transfer, Some(offset), 0)
+}
+
+pub fn pwritev(call: &mut Call<'_>, number: i32, buffers: u64, count: u64, offset: i64) -> Outcome {
+    require(offset >= 0, libc::EINVAL)?;
+    pwritev2(call, number, buffers, count, offset, 0, 0)
+}
+
+pub fn pwritev2(
+    call: &mut Call<'_>,
+    number: i32,
+    buffers: u64,
+    count: u64,
+    offset: i64,
+    _high: u64,
+    options: i32,
+) -> Outcome {
+    let transfer = Transfer::of_vector(call, number, buffers, count)?.with_options(options);
+    write_any(call, &transfer, (offset != -1).then_some(offset as u64), options)
+}
+
+pub fn sendto(
+    call: &mut Call<'_>,
+    number: i32,
+    buffer: u64,
+    length: u64,
+    flags: i32,
+    name: u64,
+    name_length: u64,
+) -> Outcome {
+    let transfer =
+        Transfer::new(call, number, vec![[buffer, length]])?.on_socket(flags, [name, name_length])?;
+    write_any(call, &transfer, None, 0)
+}
+
+pub fn sendmsg(call: &mut Call<'_>, number: i32, message: u64, flags: i32) -> Outcome {
+    let transfer = Transfer::of_message(call, number, message, flags)?;
+    write_any(call, &transfer, None, 0)
+}
+
+fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, options: i32) -> Outcome {
+    let file = &*transfer.descriptor;
+    match file.kind {
+        Kind::File => {
+            changes::write(call, &FileWrite { file, offset, length: transfer.length() as u64, options })
+        }
+        _ if offset.is_some() => Ok(Step::Execute),
+        Kind::Directory | Kind::Random => Ok(Step::Execute),
+        Kind::Socket => {
+            if let Some(id) = call.socket_of(transfer) {
+                return sockets::transfers::send(call, id, transfer);
+            }
+            let is_timer = call.scheduler.find_timer(TimerId::File(file.id.1)).is_some();
+            require(!is_timer && signal_files::refresh(call, file).is_none(), libc::EINVAL)?;
+            write_stream(call, transfer)
+        }
+        Kind::Device | Kind::Pipe | Kind::Other => write_stream(call, transfer),
+    }
+}
+
+/// Writes to a pipe, a socket or the like. The kernel takes what fits, with the control messages, and the supervisor adds the rest.
+pub(super) fn write_stream(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
+    let (descriptor, mut done) = (&*transfer.descriptor, call.done());
+    if done == 0 {
+        let fits = descriptor.kind == Kind::Pipe
+            && transfer.length() <= libc::PIPE_BUF
+            && descriptor.is_ready(POLLOUT);
+        if fits || !transfer.may_wait() {
+            return Ok(Step::Execute);
+        }
+        match call.execute_without_blocking(&[descriptor]) {
+            None => return transfer.wait_for_room(call),
+            Some(first @ 1..) if (first as usize) < transfer.length() && descriptor.kind != Kind::Other => {
+                done = first as usize
+            }
+            Some(_) => return Ok(Step::Execute),
+        }
+        call.system_call.enter_again();
+    }
+    write_rest(call, transfer, done)
+}
+
+/// Lets the supervisor write the bytes from `done` on.
+pub(super) fn write_rest(call: &mut Call<'_>, transfer: &Transfer, mut done: usize) -> Outcome {
+    let descriptor = &*transfer.descriptor;
+    while done < transfer.length() {
+        let written = transfer.gather(call, done).and_then(|piece| match descriptor.kind {
+            Kind::Socket => channel::send(&descriptor.file, &piece).map_err(number_of),
+            // The signal is for the program.
+            Kind::Pipe if streams::events(&descriptor.file, 0) & libc::POLLERR != 0 => {
+                call.tracee.signal_thread(call.thread.leader, libc::SIGPIPE);
+                Err(libc::EPIPE)
+            }
+            _ => without_blocking(&[descriptor], || (&descriptor.file).write(&piece)).map_err(number_of),
+        });
+        match written {
+            Ok(length @ 1..) => done += length,
+            Err(libc::EAGAIN) => return transfer.wait(call, POLLOUT, done),
+            Err(error) if done == 0 => return Err(error),
+            _ => break,
+        }
+    }
+    Ok(Step::Return(done as i64))
+}

@@ -1,0 +1,330 @@
+//! The network between the machines of a world: their sockets, and the packets on their way.
+//!
+//! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what programs do with
+//! sockets, and `delivery.rs` what packets and timers do.
+
+mod delivery;
+mod links;
+mod operations;
+mod socket;
+mod tampering;
+mod tcp;
+mod trace;
+
+pub use socket::{Role, Socket, SocketId};
+
+use crate::net::FrameCounts;
+use crate::net::requests::Tamperer;
+use crate::virtual_time::NEVER;
+use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
+use crate::virtual_time::trace::channel::Channel;
+use crate::virtual_time::trace::streams::Epoll;
+use history::Rng;
+use history::internal::ServiceTraffic;
+use links::{Change, Links};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::net::SocketAddr;
+use tcp::Segment;
+
+/// So many sockets whose connections have ended are kept in any case, for programs that still have them.
+const ENDED_SOCKETS: usize = 1_024;
+
+#[derive(Debug)]
+pub struct Network {
+    /// The true time.
+    pub now: u64,
+    /// The machines on which something has arrived, until the world takes them.
+    pub woken: BTreeSet<Host>,
+    /// The packets between nodes, until the controller takes them.
+    pub traced: VecDeque<TracedPacket>,
+    /// The traffic by caller, server and port.
+    pub services: BTreeMap<(Host, Host, u16), ServiceTraffic>,
+    /// When data of a node last reached the clients.
+    pub last_data: Option<u64>,
+    /// The faults of requests and connections by their numbers, and the packets that they delay.
+    pub tamperers: BTreeMap<u64, Tamperer>,
+    held: Vec<Packet>,
+    sockets: BTreeMap<SocketId, Socket>,
+    last_id: SocketId,
+    by_inode: BTreeMap<u64, SocketId>,
+    /// The sockets that are bound to each port of each machine.
+    by_port: BTreeSet<(Host, u16, SocketId)>,
+    /// The socket that answers each one that has called.
+    by_caller: BTreeMap<SocketId, SocketId>,
+    /// The sockets with [`Role::Ended`], the oldest first. Nothing reports when they are closed.
+    ended: Vec<SocketId>,
+    /// The connections to which programs have written since they were last served.
+    written: BTreeSet<SocketId>,
+    next_ports: BTreeMap<Host, u16>,
+    /// The machines that have power.
+    online: BTreeSet<Host>,
+    links: Links<Packet>,
+    /// The port of nodes at which the controller reaches them despite all faults of links.
+    control_port: u16,
+    /// What will happen, by its time and then in the order in which it was planned.
+    events: BTreeMap<(u64, u64), Event>,
+    planned: u64,
+    /// Watches the supervisor's ends of all sockets.
+    epoll: Epoll,
+    buffer: Vec<u8>,
+}
+
+#[derive(Debug)]
+enum Event {
+    Arrival(Packet),
+    Timer(SocketId),
+    /// The delay of the reply to this caller ends.
+    Release(SocketId),
+}
+
+#[derive(Debug, Clone)]
+struct Packet {
+    hosts: (Host, Host),
+    from: SocketAddr,
+    to: SocketAddr,
+    body: Body,
+}
+
+#[derive(Debug, Clone)]
+enum Body {
+    Segment {
+        caller: SocketId,
+        is_for_caller: bool,
+        segment: Segment,
+    },
+    Datagram(Vec<u8>),
+    /// No socket has the port to which a datagram was sent.
+    Unreachable,
+}
+
+impl Network {
+    pub fn new(control_port: u16, rng: Rng) -> io::Result<Network> {
+        Ok(Network {
+            now: 0,
+            last_data: None,
+            woken: BTreeSet::new(),
+            traced: VecDeque::new(),
+            services: BTreeMap::new(),
+            tamperers: BTreeMap::new(),
+            held: Vec::new(),
+            sockets: BTreeMap::new(),
+            last_id: 0,
+            by_inode: BTreeMap::new(),
+            by_port: BTreeSet::new(),
+            by_caller: BTreeMap::new(),
+            ended: Vec::new(),
+            written: BTreeSet::new(),
+            next_ports: BTreeMap::new(),
+            online: BTreeSet::new(),
+            links: Links::new(rng),
+            control_port,
+            events: BTreeMap::new(),
+            planned: 0,
+            epoll: Epoll::new()?,
+            buffer: vec![0; 128 << 10],
+        })
+    }
+
+    /// Draws all later delays and losses from `rng`.
+    pub fn reseed(&mut self, rng: Rng) {
+        self.links.reseed(rng);
+    }
+
+    /// Switches a machine on or off. Without power it sends and answers nothing, and it forgets its sockets.
+    pub fn set_power(&mut self, host: Host, is_on: bool) {
+        if is_on {
+            self.online.insert(host);
+            return;
+        }
+        self.online.remove(&host);
+        self.sockets_where(|socket| socket.host == host).into_iter().for_each(|id| self.remove(id));
+    }
+
+    pub fn set_faults(&mut self, ends: (Host, Host), faults: LinkFaults) {
+        let Change { deadline, released } = self.links.set_faults(ends, faults, self.now);
+        if let Some(deadline) = deadline {
+            self.hurry(ends, deadline, faults.is_cut);
+        }
+        for (time, packet) in released {
+            self.plan(time, Event::Arrival(packet));
+        }
+    }
+
+    /// Lets the packets on a link arrive by the deadline, in their order, or loses those that are later.
+    fn hurry(&mut self, ends: (Host, Host), deadline: u64, loses: bool) {
+        let is_on_link = |event: &Event| matches!(event, Event::Arrival(packet) if packet.hosts == ends);
+        let late = self.events.range((deadline + 1, 0)..).filter(|(_, event)| is_on_link(event));
+        for key in Vec::from_iter(late.map(|(key, _)| *key)) {
+            if let Some(event) = self.events.remove(&key).filter(|_| !loses) {
+                self.plan(deadline, event);
+            }
+        }
+
+        for packet in self.traced.iter_mut().filter(|it| it.hosts == ends && it.arrives > Some(deadline)) {
+            packet.arrives = (!loses).then_some(deadline);
+        }
+    }
+
+    pub fn counts(&mut self, ends: (Host, Host)) -> FrameCounts {
+        self.links.counts(ends)
+    }
+
+    /// Resets the connections of a machine with these others: all, or those that it has accepted, at any port or at one. Returns their
+    /// number.
+    pub fn reset_connections(
+        &mut self,
+        host: Host,
+        others: &[Host],
+        accepted_at: Option<Option<u16>>,
+    ) -> usize {
+        let is_chosen = |socket: &Socket| {
+            let Role::Stream(stream) = &socket.role else { return false };
+            let is_accepted = self.get(stream.caller).is_none_or(|caller| !std::ptr::eq(caller, socket));
+            let has_port =
+                |port: Option<u16>| port.is_none_or(|port| socket.local.is_some_and(|it| it.port() == port));
+
+            let other =
+                self.other_machine(socket).filter(|_| stream.connection.is_open() && socket.host == host);
+            other.is_some_and(|other| others.contains(&other))
+                && accepted_at.is_none_or(|port| is_accepted && has_port(port))
+        };
+        let chosen = self.sockets_where(is_chosen);
+
+        // The error is that of a socket which the kernel destroys (sock_diag(7)).
+        chosen.iter().for_each(|id| self.abort(*id, libc::ECONNABORTED));
+        chosen.len()
+    }
+
+    /// Returns the other machine with which a socket is connected, unless it serves Tribunal's own requests.
+    pub fn other_machine(&self, socket: &Socket) -> Option<Host> {
+        let (local, peer) = (socket.local?, socket.peer?);
+        let other = operations::route(socket.host, peer.ip()).ok()?;
+        (other != socket.host && local.port() != self.control_port).then_some(other)
+    }
+
+    /// Returns the socket of which a program has the end with this inode number.
+    pub fn find(&self, inode: u64) -> Option<SocketId> {
+        self.by_inode.get(&inode).copied()
+    }
+
+    pub fn socket(&mut self, id: SocketId) -> Option<&mut Socket> {
+        self.sockets.get_mut(&id)
+    }
+
+    pub fn get(&self, id: SocketId) -> Option<&Socket> {
+        self.sockets.get(&id)
+    }
+
+    fn sockets_where(&self, select: impl Fn(&Socket) -> bool) -> Vec<SocketId> {
+        self.sockets.iter().filter(|(_, socket)| select(socket)).map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the sockets that are bound to a port.
+    fn at_port(&self, host: Host, port: u16) -> impl Iterator<Item = (SocketId, &Socket)> {
+        self.by_port
+            .range((host, port, 0)..=(host, port, SocketId::MAX))
+            .map(|(.., id)| (*id, &self.sockets[id]))
+    }
+
+    /// Adds a socket that has no address and no descriptor yet.
+    pub fn add(&mut self, host: Host, is_ipv6: bool, role: Role) -> SocketId {
+        let (local, peer, options, channel) = (None, None, BTreeMap::new(), None);
+        self.last_id += 1;
+        self.sockets.insert(
+            self.last_id,
+            Socket { host, is_ipv6, role, local, peer, error: 0, options, channel, timer: NEVER },
+        );
+        self.last_id
+    }
+
+    /// Gives a socket its descriptor.
+    pub fn attach(&mut self, id: SocketId, mut channel: Channel) -> io::Result<()> {
+        let Some(socket) = self.sockets.get_mut(&id) else { return Ok(()) };
+        channel.end.iter().try_for_each(|end| self.epoll.add(end, id))?;
+        if matches!(socket.role, Role::Ended) {
+            channel.fail();
+            self.ended.push(id);
+        }
+
+        self.by_inode.insert(channel.inode, id);
+        socket.channel = Some(channel);
+        self.serve(id);
+        Ok(())
+    }
+
+    /// Closes the supervisor's end of a socket, and forgets which descriptor it has had.
+    fn detach(&mut self, id: SocketId) {
+        if let Some(channel) = self.sockets.get_mut(&id).and_then(|socket| socket.channel.take()) {
+            self.by_inode.remove(&channel.inode);
+        }
+    }
+
+    /// Makes a socket unreachable for packets, and frees its port.
+    fn withdraw(&mut self, id: SocketId) {
+        let Some(socket) = self.sockets.get(&id) else { return };
+        if let Some(local) = socket.local {
+            self.by_port.remove(&(socket.host, local.port(), id));
+        }
+        if let Role::Stream(stream) = &socket.role
+            && stream.caller != id
+        {
+            self.by_caller.remove(&stream.caller);
+        }
+    }
+
+    fn remove(&mut self, id: SocketId) {
+        self.withdraw(id);
+        self.detach(id);
+        self.sockets.remove(&id);
+    }
+
+    /// Removes the old sockets with [`Role::Ended`] that their programs seem to have closed.
+    fn remove_ended(&mut self) {
+        if self.ended.is_empty() || !self.ended.len().is_multiple_of(2 * ENDED_SOCKETS) {
+            return;
+        }
+        let old = ..self.ended.len() - ENDED_SOCKETS;
+        let is_closed = |id: &mut SocketId| {
+            self.sockets.get(id).and_then(|socket| socket.channel.as_ref()?.of_program()).is_none()
+        };
+        let closed: Vec<SocketId> = self.ended.extract_if(old, is_closed).collect();
+        closed.into_iter().for_each(|id| self.remove(id));
+    }
+
+    fn plan(&mut self, time: u64, event: Event) {
+        self.planned += 1;
+        self.events.insert((time, self.planned), event);
+    }
+
+    /// Sends a packet from a socket of this machine.
+    fn send(&mut self, host: Host, from: SocketAddr, to: SocketAddr, body: Body) {
+        let Ok(receiver) = operations::route(host, to.ip()) else { return };
+        let packet = self.tamper(Packet { hosts: (host, receiver), from, to, body }, false);
+        packet.into_iter().for_each(|packet| self.carry(packet));
+    }
+
+    /// Puts a packet on its link.
+    fn carry(&mut self, packet: Packet) {
+        let Packet { hosts: (host, receiver), from, to, .. } = packet;
+        let size = match &packet.body {
+            Body::Datagram(bytes) | Body::Segment { segment: Segment::Data { bytes, .. }, .. } => bytes.len(),
+            _ => 0,
+        };
+
+        let is_control = host == CONTROLLER && to.port() == self.control_port
+            || receiver == CONTROLLER && from.port() == self.control_port;
+        if host == receiver || is_control {
+            return self.plan(links::unaffected_arrival(host == receiver, self.now), Event::Arrival(packet));
+        }
+
+        self.count(&packet, size as u64);
+        let traced = packet.traced(self);
+        let copies = self.links.carry(packet.hosts, packet, size as u64, self.now);
+        self.traced
+            .extend(traced.map(|it| TracedPacket { arrives: copies.first().map(|(time, _)| *time), ..it }));
+        for (time, packet) in copies {
+            self.plan(time, Event::Arrival(packet));
+        }
+    }
+}

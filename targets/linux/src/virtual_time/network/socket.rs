@@ -1,0 +1,132 @@
+//! A TCP or UDP socket of a program, with its options.
+
+use super::tcp::{Connection, Keepalive, Patience, SECOND};
+use crate::virtual_time::requests::Host;
+use crate::virtual_time::trace::channel::Channel;
+use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{IpAddr, SocketAddr};
+
+/// Sockets are numbered in the order of their creation.
+pub type SocketId = u64;
+
+#[derive(Debug)]
+pub struct Socket {
+    pub host: Host,
+    pub is_ipv6: bool,
+    pub role: Role,
+    /// Its addresses. One of IPv4 is never in its mapped form.
+    pub local: Option<SocketAddr>,
+    pub peer: Option<SocketAddr>,
+    /// The error number that its next call returns, or 0.
+    pub error: i32,
+    /// The options that were set, by level and name.
+    pub options: BTreeMap<(i32, i32), Vec<u8>>,
+    /// `None` before it is accepted, and after it is closed.
+    pub channel: Option<Channel>,
+    /// When its timer is next looked at.
+    pub timer: u64,
+}
+
+#[derive(Debug)]
+pub enum Role {
+    /// A TCP socket that neither listens nor has a connection.
+    Fresh,
+    /// A TCP socket that listens, with the connections that wait to be accepted.
+    Listening {
+        backlog: usize,
+        queue: VecDeque<SocketId>,
+    },
+    Stream(Box<Stream>),
+    /// A TCP socket after the end of its connection.
+    Ended,
+    /// A UDP socket, with the datagrams that have arrived and their senders.
+    Datagrams(VecDeque<(SocketAddr, Vec<u8>)>),
+}
+
+#[derive(Debug)]
+pub struct Stream {
+    pub connection: Connection,
+    /// The socket that has begun the connection, which names it in packets.
+    pub caller: SocketId,
+    /// The socket at which it has arrived, until it is in the queue of that.
+    pub listener: Option<SocketId>,
+    /// Whether a thread waits in `connect`, and so gets a failure as the result of its call.
+    pub is_awaited: bool,
+    /// Whether a call of `connect` has returned its success.
+    pub is_reported: bool,
+    /// Whether the program has called `shutdown`.
+    pub is_shut_down: bool,
+    /// Whether the program may have written what was not taken yet, and whether it has closed the socket behind that.
+    pub has_input: bool,
+    pub is_closed: bool,
+}
+
+impl Stream {
+    pub fn new(connection: Connection, caller: SocketId, listener: Option<SocketId>) -> Box<Stream> {
+        Box::new(Stream {
+            connection,
+            caller,
+            listener,
+            is_awaited: false,
+            is_reported: listener.is_some(),
+            is_shut_down: false,
+            has_input: false,
+            is_closed: false,
+        })
+    }
+}
+
+impl Socket {
+    pub fn is_datagram(&self) -> bool {
+        matches!(self.role, Role::Datagrams(_))
+    }
+
+    pub fn stream(&mut self) -> Option<&mut Stream> {
+        if let Role::Stream(stream) = &mut self.role { Some(stream) } else { None }
+    }
+
+    /// Returns an option that is a number: what was set, or else the default of Linux.
+    pub fn option(&self, level: i32, name: i32) -> i32 {
+        let set = self.options.get(&(level, name)).and_then(|bytes| bytes.first_chunk().copied());
+        set.map(i32::from_ne_bytes).unwrap_or(match (level, name) {
+            (SOL_SOCKET, libc::SO_SNDBUF) => 87_040,
+            (SOL_SOCKET, libc::SO_RCVBUF) => 131_072,
+            (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7_200,
+            (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
+            (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,
+            (IPPROTO_TCP, libc::TCP_MAXSEG) => 1_448,
+            (IPPROTO_IP, libc::IP_TTL) | (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS) => 64,
+            _ => 0,
+        })
+    }
+
+    pub fn has(&self, name: i32) -> bool {
+        self.option(SOL_SOCKET, name) != 0
+    }
+
+    pub fn patience(&self) -> Patience {
+        let tcp = |name| self.option(IPPROTO_TCP, name).max(0) as u64;
+        let keepalive = self.has(libc::SO_KEEPALIVE).then(|| Keepalive {
+            idle: tcp(libc::TCP_KEEPIDLE).max(1) * SECOND,
+            interval: tcp(libc::TCP_KEEPINTVL).max(1) * SECOND,
+            count: tcp(libc::TCP_KEEPCNT) as u32,
+        });
+        Patience {
+            keepalive,
+            user_timeout: Some(tcp(libc::TCP_USER_TIMEOUT) * 1_000_000).filter(|time| *time > 0),
+        }
+    }
+
+    /// Returns whether `close` resets its connection: `SO_LINGER` with no time.
+    pub fn resets_on_close(&self) -> bool {
+        let linger = self.options.get(&(SOL_SOCKET, libc::SO_LINGER));
+        self.has(libc::SO_LINGER) && linger.is_some_and(|linger| linger.get(4..8) == Some(&[0; 4]))
+    }
+
+    /// Returns whether it would get packets for `address` if it were bound to `bound`.
+    pub fn covers(&self, bound: IpAddr, address: IpAddr) -> bool {
+        let takes_both = bound.is_ipv6() && self.option(IPPROTO_IPV6, libc::IPV6_V6ONLY) == 0;
+        bound == address || bound.is_unspecified() && (bound.is_ipv4() == address.is_ipv4() || takes_both)
+    }
+}

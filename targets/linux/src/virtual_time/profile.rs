@@ -1,0 +1,56 @@
+//! All that differs between the kinds of sandboxes.
+
+/// The properties of the kernel that a sandbox has. Those after `processors` exist so that recorded runs of nodes for Maelstrom repeat.
+#[derive(Debug, Clone, Copy)]
+pub struct Profile {
+    /// Whether TCP and UDP are those of a world. Otherwise they are the kernel's, with only a loopback device.
+    pub has_network: bool,
+    /// Whether its files may be on a disk that can fail and lose data.
+    pub has_disks: bool,
+    /// How many processors it seems to have, from 1 to 64.
+    pub processors: u32,
+    /// Whether short sleeps last longer than they must.
+    pub has_timer_slack: bool,
+    /// Whether the first thread of a process looks for a signal before the others.
+    pub prefers_first_thread: bool,
+    /// Whether the seed draws how long each sync takes. Otherwise only `fsync` and `fdatasync` take time, and always the same.
+    pub draws_sync_times: bool,
+    /// Whether a signal and the end of a thread make only the threads ready that they concern. That changes the random order.
+    pub aims_wakeups: bool,
+    /// Whether long series of readings of the processor's counter are uneven.
+    pub has_counter_jitter: bool,
+    /// Whether a loop that does nothing but read the clock lets time pass ever more quickly.
+    pub hurries_clock_loops: bool,
+}
+
+impl Profile {
+    /// That of a single program, such as a node for Maelstrom.
+    pub const PROGRAM: Profile = Profile {
+        has_network: false,
+        has_disks: false,
+        processors: 1,
+        has_timer_slack: false,
+        prefers_first_thread: false,
+        draws_sync_times: false,
+        aims_wakeups: false,
+        has_counter_jitter: false,
+        hurries_clock_loops: true,
+    };
+
+    pub const PROGRAM_WITH_DISK: Profile = Profile {
+        has_disks: true,
+        has_timer_slack: true,
+        prefers_first_thread: true,
+        draws_sync_times: true,
+        ..Profile::PROGRAM
+    };
+
+    /// That of a machine in a world.
+    pub const MACHINE: Profile = Profile {
+        has_network: true,
+        aims_wakeups: true,
+        has_counter_jitter: true,
+        hurries_clock_loops: false,
+        ..Profile::PROGRAM_WITH_DISK
+    };
+}

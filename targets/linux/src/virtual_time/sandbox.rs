@@ -1,0 +1,222 @@
+//! One program in virtual time: runs its threads in turn, and moves its input and output.
+
+use super::calls::Machine;
+use super::requests::PausedThread;
+use super::schedule::Scheduler;
+use super::schedule::descriptors::Watched;
+use super::schedule::thread::Waiting;
+use super::trace::launch::{self, Started};
+use super::trace::streams::{self, Streams};
+use super::trace::tracee::Tracee;
+use super::trace::tracer::Tracer;
+use super::turn::{PAUSE, Turn};
+use super::{Clocks, Output, State, table};
+use history::Rng;
+use std::io::PipeReader;
+use std::rc::Rc;
+
+/// The size of the output at which [`Sandbox::run`] returns although a thread is still writing.
+const MAX_OUTPUT: usize = 32 << 20;
+
+/// A program in virtual time, with all its threads and processes. They are killed when this is dropped.
+#[derive(Debug)]
+pub struct Sandbox {
+    pub(super) scheduler: Scheduler,
+    pub(super) machine: Machine,
+    /// Whether a descriptor may have become ready since the last poll.
+    pub(super) is_stirred: bool,
+    streams: Streams,
+    polled: Vec<libc::pollfd>,
+    init: Tracee,
+    failure: PipeReader,
+    tracer: Rc<Tracer>,
+}
+
+impl Sandbox {
+    pub(super) fn new(
+        started: Started,
+        streams: Streams,
+        machine: Machine,
+        rng: &Rng,
+        tracer: Rc<Tracer>,
+    ) -> Result<Sandbox, String> {
+        let Started { init, program, failure } = started;
+        let scheduler = Scheduler::new(program, machine.profile, rng);
+        let mut sandbox = Sandbox {
+            scheduler,
+            machine,
+            is_stirred: true,
+            streams,
+            polled: Vec::new(),
+            init,
+            failure,
+            tracer,
+        };
+        sandbox.scheduler.obstacle.take().map_or(Ok(sandbox), Err)
+    }
+
+    /// Adds to the standard input of the program.
+    pub fn write(&mut self, bytes: &[u8]) {
+        self.streams.write(bytes);
+        self.is_stirred = true;
+    }
+
+    /// Ends its standard input after all that was written.
+    pub fn close_input(&mut self) {
+        self.streams.close_input();
+        self.is_stirred = true;
+    }
+
+    /// Sends a signal other than `SIGKILL` and `SIGSTOP` to each of its processes.
+    pub fn signal(&mut self, signal: i32) {
+        self.scheduler.processes.iter().for_each(|process| process.leader.signal(signal));
+        self.scheduler.record_signal(None);
+    }
+
+    /// Sends a signal to its first process.
+    pub(super) fn signal_first(&mut self, signal: i32) {
+        self.scheduler.first.signal(signal);
+        self.scheduler.record_signal(None);
+    }
+
+    /// Orders the threads by `rng` from now on.
+    pub fn reseed(&mut self, rng: &Rng) {
+        self.scheduler.order.rng = rng.split("threads");
+    }
+
+    /// Also takes the random bytes of its processes from `rng`.
+    pub(super) fn reseed_all(&mut self, rng: &Rng) {
+        self.reseed(rng);
+        self.scheduler.reseed_bytes(rng);
+    }
+
+    /// Returns why the program may behave differently in another run with the same seed, if it may.
+    pub fn inexact(&self) -> Option<String> {
+        self.machine.inexact.clone()
+    }
+
+    /// Returns a sentence for each difference from Linux that the program has met since the last call.
+    #[doc(hidden)]
+    pub fn take_differences(&mut self) -> std::collections::BTreeSet<String> {
+        std::mem::take(&mut self.machine.differences)
+    }
+
+    /// Sets the clocks, and runs the program until all its threads wait. Adds what it writes to `output`.
+    ///
+    /// # Errors
+    /// If it cannot be executed, or does something that cannot be followed.
+    pub fn run(&mut self, clocks: Clocks, output: &mut Output) -> Result<State, String> {
+        self.scheduler.set_clocks(clocks);
+        self.is_stirred |= self.scheduler.fire_timers() | self.machine.complete_io(&mut self.scheduler);
+        self.exchange(output);
+
+        let flood = output.data.len() + output.errors.len() + MAX_OUTPUT;
+        loop {
+            self.is_stirred |= self.scheduler.announce_signals();
+            if self.scheduler.exit.is_some() || self.scheduler.obstacle.is_some() {
+                break;
+            }
+            if self.machine.is_held {
+                self.exchange(output);
+                return Ok(State::Waiting(clocks.monotonic));
+            }
+            if output.data.len() + output.errors.len() > flood {
+                return Ok(State::Waiting(self.scheduler.after(PAUSE)));
+            }
+
+            match self.scheduler.order.choose(&self.scheduler.threads) {
+                Some(place) => self.is_stirred |= Turn::run(&mut self.scheduler, &mut self.machine, place),
+                None if self.is_stirred => self.exchange(output),
+                None => return Ok(State::Waiting(self.scheduler.due().min(self.machine.next_completion()))),
+            }
+        }
+
+        self.streams.collect([true; 2], output);
+        let failure = self.scheduler.obstacle.clone().or_else(|| launch::failure(&mut self.failure));
+        failure.map_or(Ok(State::Exited(self.scheduler.exit.unwrap_or_default())), Err)
+    }
+
+    /// Moves input, output and the data of sockets, and makes the threads ready that wait for ready descriptors.
+    fn exchange(&mut self, output: &mut Output) {
+        let network = &mut self.machine.shared.borrow_mut().network;
+        while std::mem::take(&mut self.is_stirred) {
+            self.streams.flush();
+            network.flush();
+            network.woken.remove(&self.machine.host);
+
+            let threads = &mut self.scheduler.threads;
+            self.polled.clear();
+            self.polled.extend(self.streams.polled());
+            self.polled.push(network.polled());
+            threads
+                .iter()
+                .for_each(|thread| self.polled.extend(thread.watched().iter().map(Watched::polled)));
+            streams::poll(&mut self.polled);
+
+            let (own, mut results) = self.polled.split_at(3);
+            for thread in threads.iter_mut() {
+                let results = results.split_off(..thread.watched().len()).unwrap_or_default();
+                thread.is_ready |= results.iter().any(|result| result.revents != 0);
+            }
+
+            // Taking data makes room for more.
+            if self.streams.collect([0, 1].map(|it| own[it].revents & libc::POLLIN != 0), output) {
+                // Python reads the clock for each line that it prints. That is work, and no loop that waits for a time.
+                threads.iter_mut().for_each(|thread| thread.streak.clock_waits = 0);
+                self.is_stirred = true;
+            }
+            if own[2].revents != 0 {
+                network.collect();
+                self.is_stirred |= network.woken.contains(&self.machine.host);
+            }
+            if self.scheduler.has_async_signals {
+                self.scheduler.find_async_signals();
+            }
+        }
+    }
+
+    /// Lets a thread go on that waits for the answer to its request.
+    pub(super) fn answer(&mut self, tracee: Tracee, answer: &[u8]) {
+        let Some(thread) = self.scheduler.threads.iter_mut().find(|thread| thread.tracee == tracee) else {
+            return;
+        };
+        let Some([_, _, address, room, ..]) = thread.call.map(|call| call.arguments()) else { return };
+
+        let is_written = answer.len() as u64 <= room && tracee.write(address, answer);
+        let result = if is_written { answer.len() as i64 } else { -i64::from(libc::EMSGSIZE) };
+        (thread.waiting, thread.is_ready) = (Some(Waiting::Answer(Some(result))), true);
+    }
+
+    /// Holds a thread before one of its next calls while the others go on, unless one is held.
+    pub(super) fn pause_thread(&mut self) {
+        if self.paused_thread().is_none() {
+            self.scheduler.order.pause_soon();
+        }
+    }
+
+    pub(super) fn paused_thread(&self) -> Option<PausedThread> {
+        let thread = self.scheduler.threads.iter().find(|thread| thread.is_paused)?;
+        let name = thread.tracee.file("comm").trim_end().to_owned();
+        Some(PausedThread { id: thread.id, name, call: table::name(thread.call?.number()) })
+    }
+
+    /// Lets the paused thread go on, and pauses no other. Returns whether one was paused.
+    pub(super) fn resume_thread(&mut self) -> bool {
+        self.scheduler.order.pause_in = None;
+        let Some(thread) = self.scheduler.threads.iter_mut().find(|thread| thread.is_paused) else {
+            return false;
+        };
+        (thread.is_paused, thread.is_ready) = (false, true);
+        true
+    }
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        while let Some(leader) = self.scheduler.threads.last().map(|thread| thread.leader) {
+            self.scheduler.end_process(leader, None, 0);
+        }
+        self.init.signal(libc::SIGKILL);
+        self.tracer.killed.borrow_mut().push(self.init);
+    }
+}

@@ -1,0 +1,118 @@
+//! What the clocks of a sandbox show, and when its waits end.
+
+use super::Scheduler;
+use super::thread::Thread;
+use crate::virtual_time::trace::instructions;
+use crate::virtual_time::trace::vdso::STEP;
+use crate::virtual_time::{NEVER, RESOLUTION};
+use history::Rng;
+use std::sync::atomic::Ordering::Relaxed;
+
+pub const SECOND: u64 = 1_000_000_000;
+/// The longest pause of a thread that polls or yields again and again.
+pub const LONGEST_IDLE_PAUSE: u64 = 128 * RESOLUTION;
+/// How far readings may take the clock ahead of the true time, in nanoseconds. Then the thread waits, and time passes. A message takes
+/// longer, so it does not seem to arrive before it was sent.
+const LEAD: u64 = 64 * STEP;
+/// After so many readings of the processor's counter without a system call, each takes up to so many nanoseconds.
+const EVEN_READINGS: u32 = 32;
+const JITTER: u64 = 256;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Clock {
+    Monotonic,
+    TimeOfDay,
+    /// The processor time of the process, or of the thread, with this id in the sandbox.
+    Process(i32),
+    Thread(i32),
+}
+
+impl Thread {
+    /// Returns how long it pauses after it has found nothing to do: longer each time, so that a loop lets time pass quickly.
+    pub fn idle_pause(&mut self) -> u64 {
+        self.idle_calls = self.idle_calls.saturating_add(1);
+        (RESOLUTION << self.idle_calls.saturating_sub(8).min(16)).min(LONGEST_IDLE_PAUSE)
+    }
+}
+
+impl Scheduler {
+    /// Returns when a wait of this duration ends. It counts from the last reading of the clock.
+    pub fn after(&self, duration: u64) -> u64 {
+        if duration == 0 { self.clocks.monotonic } else { rounded(self.shown.saturating_add(duration)) }
+    }
+
+    /// Returns when a wait until this time ends.
+    pub fn until(&self, time: u64, clock: Clock) -> u64 {
+        let time =
+            if clock == Clock::TimeOfDay { time.saturating_sub(self.clocks.wall_offset) } else { time };
+        if time <= self.clocks.monotonic { self.clocks.monotonic } else { rounded(time) }
+    }
+
+    pub fn time_of_day(&self) -> u64 {
+        self.shown + self.clocks.wall_offset
+    }
+
+    /// Returns what a clock shows; `None` if its process or thread does not exist.
+    pub fn time_of(&self, clock: Clock, running: Option<&Thread>) -> Option<u64> {
+        match clock {
+            Clock::Monotonic => Some(self.shown),
+            Clock::TimeOfDay => Some(self.time_of_day()),
+            Clock::Process(id) => self.processes.iter().find(|it| it.id == id).map(|it| it.used),
+            Clock::Thread(id) => {
+                self.threads.iter().map(|it| &**it).chain(running).find(|it| it.id == id).map(|it| it.used)
+            }
+        }
+    }
+
+    /// Advances the clock by the time that a thread has worked.
+    pub fn charge(&mut self, thread: &mut Thread, time: u64) {
+        self.shown += time;
+        thread.used += time;
+        self.process(thread.leader).used += time;
+    }
+
+    /// Returns whether time must pass before the next reading.
+    pub fn is_clock_ahead(&self) -> bool {
+        self.shown >= self.clocks.monotonic + LEAD
+    }
+
+    /// Executes the instruction that reads the processor's counter, if a thread has stopped at one. Returns whether it has.
+    pub fn read_counter(&mut self, thread: &mut Thread) -> bool {
+        // Libraries such as AWS-LC take random numbers from the jitter of many readings, and abort if there is none.
+        let has_jitter = self.profile.has_counter_jitter && thread.streak.counter_readings >= EVEN_READINGS;
+        let time = 1 + if has_jitter { Rng::new(self.shown).below(JITTER) } else { 0 };
+
+        let is_reading = instructions::emulate_counter(thread.tracee, self.shown + time);
+        if is_reading {
+            self.charge(thread, time);
+            thread.streak.counter_readings = thread.streak.counter_readings.saturating_add(1);
+        }
+        is_reading
+    }
+
+    /// Writes the clocks into the process of a thread.
+    pub fn show_clocks(&mut self, thread: &Thread) {
+        let (shown, clocks) = (self.shown, self.clocks);
+        let Some(page) = &self.process(thread.leader).clocks else { return };
+        let [monotonic, limit, wall_offset] = page.words();
+        monotonic.store(shown, Relaxed);
+        limit.store(clocks.monotonic + LEAD, Relaxed);
+        wall_offset.store(clocks.wall_offset, Relaxed);
+    }
+
+    /// Takes over the time that a thread has read last, so that no other thread or process reads an earlier one.
+    pub fn collect_clock(&mut self, thread: &mut Thread) {
+        // A program that writes into the page must not move the clock far.
+        let latest = self.shown.max(self.clocks.monotonic + LEAD) + STEP;
+        let Some(page) = &self.process(thread.leader).clocks else { return };
+        let read = page.words()[0].load(Relaxed).min(latest);
+        if read > self.shown {
+            self.charge(thread, read - self.shown);
+        }
+    }
+}
+
+/// Returns the multiple of the resolution that follows the nearest one. So a wait never ends early.
+fn rounded(time: u64) -> u64 {
+    time.checked_add(RESOLUTION * 3 / 2).map_or(NEVER, |time| time / RESOLUTION * RESOLUTION)
+}

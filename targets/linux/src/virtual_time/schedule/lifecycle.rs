@@ -1,0 +1,119 @@
+//! Threads and processes begin, execute programs, and end.
+
+use super::Scheduler;
+use super::thread::{Process, Resource, Thread};
+use super::timers::TimerId;
+use crate::virtual_time::trace::system_call::SystemCall;
+use crate::virtual_time::trace::tracee::{Tracee, field};
+use crate::virtual_time::trace::{instructions, vdso};
+use history::Rng;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::rc::Rc;
+
+impl Scheduler {
+    /// Adds a new thread, and its process if it is the first one. `suspends` is whether its parent has called `vfork`.
+    pub fn add_thread(&mut self, tracee: Tracee, parent: Option<&Thread>, suspends: bool) {
+        let status = tracee.file("status");
+        let [leader, id] = ["Tgid:", "NSpid:"].map(|name| field(&status, name).parse().unwrap_or(tracee.0));
+        let mut thread = Thread::new(tracee, Tracee(leader), id, self.order.new_priority());
+        // A chain of processes that start each other must let time pass, too.
+        parent.iter().for_each(|parent| (thread.affinity, thread.stops) = (parent.affinity, parent.stops));
+        self.threads.push(Box::new(thread));
+        if leader != tracee.0 {
+            return;
+        }
+
+        let handle = match tracee.open() {
+            Ok(handle) => Rc::new(handle),
+            Err(error) => return self.obstacle = Some(format!("pidfd_open: {error}")),
+        };
+        let clocks = parent.and_then(|parent| self.process(parent.leader).clocks.clone());
+        let (rng, suspends) = (Rng::new(self.seeds.bits()), parent.filter(|_| suspends).map(|it| it.tracee));
+        self.processes.push(Process { leader: tracee, id, handle, rng, clocks, suspends, used: 0 });
+
+        for file in &mut self.signal_files {
+            let is_inherited = parent.is_some_and(|parent| file.users.contains(&parent.leader));
+            file.users.extend(is_inherited.then_some(tracee));
+        }
+    }
+
+    /// Prepares the program that a thread has just executed. It is now the first and only one of its process.
+    pub fn begin_program(&mut self, thread: &mut Thread) {
+        let leader = thread.leader;
+        self.threads.retain(|other| other.leader != leader);
+        self.leave_program(leader);
+
+        let process = self.process(leader);
+        (thread.tracee, thread.id) = (leader, process.id);
+        match vdso::install(leader, &process.handle, &mut process.rng) {
+            Ok(page) => process.clocks = Some(Rc::new(page)),
+            Err(why) => self.obstacle = Some(why),
+        }
+        instructions::prepare_program(leader);
+    }
+
+    /// Gives up what a process loses both by `exec` and by its end.
+    fn leave_program(&mut self, leader: Tracee) {
+        self.descriptors.forget(0..=u32::MAX, Some(leader));
+        self.timers.retain(|timer| !matches!(timer.id, TimerId::Posix(owner, _) if owner == leader));
+        self.signal_files.iter_mut().for_each(|file| file.users.retain(|user| *user != leader));
+        self.release(&[Resource::Lock, Resource::Ipc, Resource::Queue]);
+        self.notice_futexes(leader);
+
+        let process = self.processes.iter_mut().find(|process| process.leader == leader);
+        let parent = process.and_then(|process| process.suspends.take());
+        self.threads.iter_mut().for_each(|thread| thread.is_ready |= Some(thread.tracee) == parent);
+    }
+
+    /// Wakes the waiters of the words that the kernel changes at the end of a thread: that of `join`, and those of robust mutexes.
+    fn notice_futexes(&mut self, leader: Tracee) {
+        for thread in &mut self.threads {
+            let (tracee, is_any_change) =
+                (thread.tracee, thread.leader == leader && !self.profile.aims_wakeups);
+            let Some(wait) = thread.futex().filter(|wait| wait.is_shared || is_any_change) else { continue };
+            let word = tracee.integer(wait.address).unwrap_or(0);
+            if word != wait.expected && (word == 0 || word & libc::FUTEX_OWNER_DIED != 0 || is_any_change) {
+                thread.wake_from_futex();
+            }
+        }
+    }
+
+    /// Ends a thread that stands before its exit, alone or with its process.
+    pub fn end_thread(&mut self, thread: &Thread, status: i32) {
+        let is_alone = SystemCall::of(thread.tracee).number() == libc::SYS_exit && libc::WIFEXITED(status);
+        if !is_alone || self.threads_of(thread.leader).next().is_none() {
+            return self.end_process(thread.leader, Some(thread.tracee), status);
+        }
+
+        // The end of the first thread is reported only with that of the last, so it stays where it is.
+        if thread.tracee != thread.leader {
+            thread.tracee.resume(0);
+            thread.tracee.reap();
+        }
+        self.notice_futexes(thread.leader);
+    }
+
+    /// Waits until a process is gone, so that its descriptors are closed before anything else runs.
+    pub fn end_process(&mut self, leader: Tracee, running: Option<Tracee>, status: i32) {
+        let waiting =
+            self.threads.extract_if(.., |thread| thread.leader == leader).map(|thread| thread.tracee);
+        let others: Vec<Tracee> = waiting.chain(running).filter(|tracee| *tracee != leader).collect();
+
+        // A thread that exits with its process has set the status by then, and the signal does not change it.
+        running.iter().for_each(|tracee| tracee.resume(0));
+        if running.is_none() || !others.is_empty() {
+            leader.signal(libc::SIGKILL);
+        }
+        for tracee in others.into_iter().chain([leader]) {
+            tracee.resume(0);
+            tracee.reap();
+        }
+
+        self.leave_program(leader);
+        self.timers.retain(|timer| !matches!(timer.id, TimerId::Interval(owner, _) if owner == leader));
+        self.processes.retain(|process| process.leader != leader);
+        self.record_signal(None);
+        self.exit = self.exit.or((leader == self.first).then(|| ExitStatus::from_raw(status)));
+    }
+}

@@ -1,0 +1,117 @@
+//! The threads of a sandbox: which exist, what each waits for, and which runs next.
+
+pub mod clock;
+pub mod descriptors;
+mod lifecycle;
+pub mod order;
+pub mod signals;
+pub mod thread;
+pub mod timers;
+
+use super::profile::Profile;
+use super::trace::tracee::Tracee;
+use super::{Clocks, NEVER};
+use descriptors::Descriptors;
+use history::Rng;
+use order::Order;
+use signals::SignalFile;
+use std::process::ExitStatus;
+use thread::{Process, Resource, Thread, Waiting};
+use timers::Timer;
+
+#[derive(Debug)]
+pub struct Scheduler {
+    /// All threads except the running one, those that have waited longest first.
+    #[expect(clippy::vec_box, reason = "each turn moves all threads behind the running one")]
+    pub threads: Vec<Box<Thread>>,
+    pub processes: Vec<Process>,
+    pub descriptors: Descriptors,
+    pub timers: Vec<Timer>,
+    pub signal_files: Vec<SignalFile>,
+    pub clocks: Clocks,
+    /// What the monotonic clock has shown to the program last: a little more than the true value if readings have passed it.
+    pub shown: u64,
+    pub order: Order,
+    /// The results of `rdrand`.
+    pub entropy: Rng,
+    /// Whether a program has requested signals that the kernel sends by itself, such as `SIGIO`.
+    pub has_async_signals: bool,
+    /// Why the program cannot go on in virtual time.
+    pub obstacle: Option<String>,
+    /// The first process, and how it has ended.
+    pub first: Tracee,
+    pub exit: Option<ExitStatus>,
+    /// The first threads of the processes that may have got a signal, and have not looked for it yet.
+    signalled: Vec<Tracee>,
+    /// The seeds of the random bytes of new processes.
+    seeds: Rng,
+    profile: Profile,
+}
+
+impl Scheduler {
+    pub fn new(first: Tracee, profile: Profile, rng: &Rng) -> Scheduler {
+        let mut scheduler = Scheduler {
+            threads: Vec::new(),
+            processes: Vec::new(),
+            // Only a world raises the limit of open files.
+            descriptors: Descriptors::new(if profile.has_network { 512 } else { 12 }),
+            timers: Vec::new(),
+            signal_files: Vec::new(),
+            clocks: Clocks::default(),
+            shown: 0,
+            order: Order { rng: rng.split("threads"), delays: None, pause_in: None },
+            entropy: rng.split("entropy"),
+            has_async_signals: false,
+            obstacle: None,
+            first,
+            exit: None,
+            signalled: Vec::new(),
+            seeds: rng.split("bytes"),
+            profile,
+        };
+        scheduler.add_thread(first, None, false);
+        scheduler
+    }
+
+    /// Takes all random bytes from `rng` from now on.
+    pub fn reseed_bytes(&mut self, rng: &Rng) {
+        (self.seeds, self.entropy) = (rng.split("bytes"), rng.split("entropy"));
+        self.processes.iter_mut().for_each(|process| process.rng = Rng::new(self.seeds.bits()));
+    }
+
+    pub fn process(&mut self, leader: Tracee) -> &mut Process {
+        self.processes
+            .iter_mut()
+            .find(|process| process.leader == leader)
+            .expect("each running thread has a process")
+    }
+
+    /// Returns the threads of a process, except the running one.
+    pub fn threads_of(&mut self, leader: Tracee) -> impl Iterator<Item = &mut Thread> {
+        self.threads.iter_mut().map(|thread| &mut **thread).filter(move |thread| thread.leader == leader)
+    }
+
+    /// Sets the clocks, and makes the threads ready that have waited for this time.
+    pub fn set_clocks(&mut self, clocks: Clocks) {
+        (self.clocks, self.shown) = (clocks, clocks.monotonic.max(self.shown));
+        self.threads.iter_mut().for_each(|thread| thread.is_ready |= thread.deadline <= clocks.monotonic);
+    }
+
+    /// Returns when the next wait ends, or the next timer expires.
+    pub fn due(&self) -> u64 {
+        let deadlines = self.threads.iter().filter(|thread| !thread.is_stopped).map(|thread| thread.deadline);
+        deadlines.chain(self.timers.iter().map(Timer::due)).min().unwrap_or(NEVER)
+    }
+
+    /// Lets the threads that wait for one of these resources attempt their calls again.
+    pub fn release(&mut self, resources: &[Resource]) {
+        for thread in &mut self.threads {
+            thread.is_ready |= match &thread.waiting {
+                Some(Waiting::Resource(awaited)) => resources.contains(awaited),
+                Some(Waiting::Lock(_)) => resources.contains(&Resource::Lock),
+                Some(Waiting::Writer(_)) => resources.contains(&Resource::Pipe),
+                _ => false,
+            };
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The files of a world. They are the kernel's; this keeps their virtual times, and the disks that can lose them.
+
+use super::appearances::Appearances;
+use crate::disk::internal::{Change, FileId, Mirror, PendingSync, id_of};
+use crate::virtual_time::requests::Host;
+use history::Rng;
+use std::collections::BTreeMap;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+#[derive(Debug)]
+pub struct Files {
+    pub disks: BTreeMap<Host, Mirror>,
+    /// The directory of each disk, with its device.
+    roots: BTreeMap<Host, (PathBuf, u64)>,
+    pub appearances: Appearances,
+    /// Draws how long syncs take.
+    pub rng: Rng,
+}
+
+impl Files {
+    pub fn new(rng: Rng) -> Files {
+        let appearances = Appearances::new(rng.split("names").bits());
+        Files { disks: BTreeMap::new(), roots: BTreeMap::new(), appearances, rng }
+    }
+
+    /// Lets a directory be the disk of a machine, in place of an earlier one. What it contains is durable.
+    pub fn mount(&mut self, host: Host, directory: &Path) -> io::Result<()> {
+        // Both would keep their durable state in the same place.
+        self.disks.remove(&host);
+        self.roots.insert(host, (directory.to_owned(), directory.metadata()?.dev()));
+        let disk = self.rebuild(host, |_| Mirror::new(directory))?;
+        self.disks.insert(host, disk);
+        Ok(())
+    }
+
+    /// Does something that makes files of a disk anew. They keep their times and their numbers.
+    pub fn rebuild<T>(&mut self, host: Host, act: impl FnOnce(&mut Files) -> T) -> T {
+        let (root, _) = self.roots.get(&host).cloned().unwrap_or_default();
+        let taken = self.appearances.take_below(&root);
+        let result = act(self);
+        self.appearances.put_below(&root, &taken);
+        result
+    }
+
+    /// Returns the disk of a machine, at this true time.
+    pub fn disk_at(&mut self, host: Host, now: u64) -> io::Result<&mut Mirror> {
+        let missing = || io::Error::other("the node has an ordinary disk, not a lossy one");
+        let disk = self.disks.get_mut(&host).ok_or_else(missing)?;
+        disk.set_time(Duration::from_nanos(now))?;
+        Ok(disk)
+    }
+
+    /// Returns the path of a file below the data directory of its node; `None` for other files.
+    pub fn relative(&self, file: FileId) -> Option<String> {
+        Some(self.disks.values().find_map(|disk| disk.path_of(file))?.display().to_string())
+    }
+
+    /// Returns the file of a disk that has this inode number, or else one that no disk has.
+    pub fn with_inode(&self, inode: u64) -> FileId {
+        let mut files = self.roots.values().map(|(_, device)| (*device, inode));
+        files.find(|file| self.disks.values().any(|disk| disk.has(*file))).unwrap_or((0, inode))
+    }
+
+    /// Records that a program can change a file through memory from now on.
+    pub fn map(&mut self, file: FileId) -> io::Result<()> {
+        let found = self
+            .disks
+            .iter_mut()
+            .find_map(|(host, disk)| Some((self.roots[host].0.join(disk.path_of(file)?), disk)));
+        found.map_or(Ok(()), |(path, disk)| disk.map(file, &path))
+    }
+
+    /// Returns the machine with the disk that a sync of this one concerns: that of a file, or with `None` its own.
+    fn synced(&mut self, host: Host, file: Option<FileId>) -> Option<Host> {
+        match file {
+            Some(file) => self.disk_of(file).map(|(owner, _)| owner),
+            None => self.disks.contains_key(&host).then_some(host),
+        }
+    }
+
+    pub fn begin_sync(
+        &mut self,
+        host: Host,
+        file: Option<FileId>,
+        is_data_only: bool,
+        now: u64,
+    ) -> io::Result<Option<PendingSync>> {
+        self.synced(host, file)
+            .map(|owner| self.disk_at(owner, now)?.begin_sync(file, is_data_only))
+            .transpose()
+    }
+
+    /// Ends a sync. Returns whether it has succeeded.
+    pub fn finish_sync(
+        &mut self,
+        host: Host,
+        file: Option<FileId>,
+        sync: PendingSync,
+        can_fail: bool,
+        now: u64,
+    ) -> io::Result<bool> {
+        let Some(owner) = self.synced(host, file) else { return Ok(true) };
+        let disk = self.disk_at(owner, now)?;
+        let fails = disk.faults.fail_syncs && owner == host && can_fail;
+        disk.counters.syncs += 1;
+        disk.counters.errors += u64::from(fails);
+        if fails { Ok(false) } else { disk.finish_sync(sync).map(|()| true) }
+    }
+
+    /// Returns the disk that has a file, with its machine.
+    pub fn disk_of(&mut self, file: FileId) -> Option<(Host, &mut Mirror)> {
+        self.disks.iter_mut().find(|(_, disk)| disk.has(file)).map(|(host, disk)| (*host, disk))
+    }
+
+    /// Returns the disk that has a file, if it is that of this machine. Faults of a disk affect only its own machine.
+    pub fn own_disk(&mut self, host: Host, file: FileId) -> Option<&mut Mirror> {
+        self.disks.get_mut(&host).filter(|disk| disk.has(file))
+    }
+
+    /// Returns the error number with which a change of this machine fails, if it does.
+    pub fn refusal(&mut self, host: Host, change: &Change) -> Option<i32> {
+        let ends = match change {
+            Change::Rename { from, to, .. } => Some([from.directory, to.directory]),
+            Change::Link { file, to } => Some([id_of(file), to.directory]),
+            _ => None,
+        };
+        // Each disk is a file system of its own.
+        if let Some([from, to]) = ends.map(|ends| ends.map(|end| self.disk_of(end).map(|(host, _)| host)))
+            && from != to
+        {
+            return Some(libc::EXDEV);
+        }
+        self.own_disk(host, change.subjects()[0])?.refusal(change)
+    }
+
+    /// Records a change that the kernel has made at this true time, and this time of day of its machine.
+    pub fn record(&mut self, change: &Change, now: u64, time_of_day: u64) -> io::Result<()> {
+        let subjects = change.subjects();
+        subjects.iter().for_each(|file| self.appearances.touch(*file, time_of_day));
+        if let Change::Create(place) = change {
+            self.appearances.create(id_of(&std::fs::symlink_metadata(&place.path)?), time_of_day);
+        }
+
+        let Some((_, disk)) = self.disk_of(subjects[0]) else { return Ok(()) };
+        disk.set_time(Duration::from_nanos(now))?;
+        disk.repeat(change)
+    }
+}

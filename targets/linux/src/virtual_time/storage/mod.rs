@@ -1,0 +1,8 @@
+//! What outlasts the programs that change files: disks that can lose data, the virtual times of files, and crash points.
+
+mod appearances;
+mod crash_points;
+mod files;
+
+pub use crash_points::CrashPoints;
+pub use files::Files;

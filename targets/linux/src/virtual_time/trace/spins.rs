@@ -1,0 +1,140 @@
+//! Stops a thread that spins on memory at a point that does not depend on real time.
+//!
+//! If a round of a loop leaves all registers and all memory as they were, it does not matter how many rounds have run. So the
+//! thread is stepped through one round to prove that, and then on to a state that is chosen by its registers alone.
+
+use super::tracee::{Registers, Stop, Tracee};
+use iced_x86::{Decoder, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpAccess, Register};
+use std::collections::BTreeMap;
+
+/// The flags that arithmetic sets, and the direction. Others depend on the way in which the thread was stopped.
+const FLAGS: u64 = 0xcd5;
+
+/// The flag that makes the processor step.
+const TRAP: u64 = 0x100;
+/// The results of a call that is to be made again.
+const RESTARTS: std::ops::RangeInclusive<i64> = -516..=-512;
+
+/// The general registers in the order of their numbers, the address of the next instruction, and the flags.
+type State = [u64; 18];
+
+/// What the steps through a thread's code have shown.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// It spins in a loop of this many instructions, and stands at the chosen one.
+    Spins(usize),
+    /// It has run on as it would have anyway.
+    Works,
+    /// It has done so, and has come to this stop.
+    Stopped(Stop),
+}
+
+fn state(registers: &Registers) -> State {
+    let Registers { rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, rip, eflags, .. } = *registers;
+    let Registers { r8, r9, r10, r11, r12, r13, r14, r15, .. } = *registers;
+    [rax, rcx, rdx, rbx, rsp, rbp, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15, rip, eflags & FLAGS]
+}
+
+/// Looks for a loop of at most `longest` instructions in which a stopped thread spins.
+pub fn examine(tracee: Tracee, longest: usize) -> Finding {
+    // The kernel would reset the program's handler if the signal of a step were blocked.
+    let blocked = tracee.blocked_signals();
+    tracee.block_signals(blocked & !(1 << (libc::SIGTRAP - 1)));
+
+    let finding = round(tracee, longest).and_then(|states| {
+        // Equal registers can stand for different memory.
+        let mut sorted: Vec<(&State, usize)> = states.iter().zip(0..).collect();
+        sorted.sort_unstable();
+        let unique = sorted.chunk_by(|one, other| one.0 == other.0).find(|equal| equal.len() == 1);
+        (0..unique.ok_or(Finding::Works)?[0].1).try_for_each(|_| step(tracee))?;
+        Ok(Finding::Spins(states.len()))
+    });
+    tracee.block_signals(blocked);
+    finding.unwrap_or_else(|other| other)
+}
+
+/// Steps a thread until everything is as it was. Returns the states on the way.
+fn round(tracee: Tracee, longest: usize) -> Result<Vec<State>, Finding> {
+    let (mut registers, vectors) = (tracee.registers(), tracee.vector_registers());
+    let (mut states, mut overwritten) = (Vec::new(), BTreeMap::new());
+    let mut factory = InstructionInfoFactory::new();
+    let read = |(address, length): (u64, usize)| tracee.bytes(address, length);
+
+    while states.len() < longest && !RESTARTS.contains(&(registers.rax as i64)) {
+        let code = tracee.code(registers.rip, 15);
+        let instruction = Decoder::with_ip(64, &code, registers.rip, 0).decode();
+        for place in written(&mut factory, &instruction, &registers).ok_or(Finding::Works)? {
+            // Places may overlap, so each byte is kept by itself.
+            for (address, byte) in (place.0..).zip(read(place).ok_or(Finding::Works)?) {
+                overwritten.entry(address).or_insert(byte);
+            }
+        }
+
+        states.push(state(&registers));
+        step(tracee)?;
+        registers = tracee.registers();
+
+        let is_restored = |(address, byte): (&u64, &u8)| read((*address, 1)) == Some(vec![*byte]);
+        if state(&registers) == states[0]
+            && overwritten.iter().all(is_restored)
+            && tracee.vector_registers() == vectors
+        {
+            return Ok(states);
+        }
+    }
+    Err(Finding::Works)
+}
+
+fn step(tracee: Tracee) -> Result<(), Finding> {
+    match tracee.step() {
+        Stop::Signal(libc::SIGTRAP) => {}
+        other => return Err(Finding::Stopped(other)),
+    }
+    // A system call leaves the flags in a register.
+    let registers = tracee.registers();
+    if registers.orig_rax as i64 >= 0 {
+        tracee.set_registers(&Registers { r11: registers.r11 & !TRAP, ..registers });
+    }
+    Ok(())
+}
+
+/// Returns whether these are the registers of a system call that does not stop, and with which programs poll.
+fn only_looks(registers: &Registers) -> bool {
+    match registers.rax as i64 {
+        libc::SYS_epoll_wait | libc::SYS_epoll_pwait => registers.r10 as i32 == 0,
+        libc::SYS_ioctl => registers.rsi as u32 == libc::FIONREAD as u32,
+        libc::SYS_getpid | libc::SYS_getppid | libc::SYS_gettid | libc::SYS_rt_sigpending => true,
+        libc::SYS_access | libc::SYS_faccessat | libc::SYS_faccessat2 => true,
+        _ => false,
+    }
+}
+
+/// Returns the addresses and lengths of what an instruction may write; `None` if its effects are unknown, or a step would change them.
+fn written(
+    factory: &mut InstructionInfoFactory,
+    instruction: &Instruction,
+    registers: &Registers,
+) -> Option<Vec<(u64, usize)>> {
+    use FlowControl::{Exception, Interrupt, XbeginXabortXend};
+    use Mnemonic::{Popfq, Pushfq, Syscall};
+    if matches!(instruction.mnemonic(), Pushfq | Popfq)
+        || instruction.mnemonic() == Syscall && !only_looks(registers)
+        || matches!(instruction.flow_control(), Interrupt | Exception | XbeginXabortXend)
+    {
+        return None;
+    }
+
+    let value = |register: Register, _, _| match register {
+        Register::FS => Some(registers.fs_base),
+        Register::GS => Some(registers.gs_base),
+        _ if register.is_segment_register() => Some(0),
+        _ => register.is_gpr64().then(|| state(registers)[register.number()]),
+    };
+    let is_read = |access| matches!(access, OpAccess::Read | OpAccess::CondRead | OpAccess::NoMemAccess);
+    let writes = factory.info(instruction).used_memory().iter().filter(|memory| !is_read(memory.access()));
+    writes
+        .map(|memory| {
+            memory.virtual_address(0, value).zip(Some(memory.memory_size().size()).filter(|size| *size > 0))
+        })
+        .collect()
+}

@@ -1,0 +1,120 @@
+//! A system call at which a thread has stopped, and the ways to end it, to replace it and to make others beside it.
+
+use super::tracee::{Registers, Stop, Tracee};
+
+/// The length of the instruction `syscall`.
+const LENGTH: u64 = 2;
+/// The number that makes the kernel skip a call.
+const NONE: u64 = u64::MAX;
+
+/// A call with the registers that its thread had at its beginning.
+#[derive(Debug, Clone, Copy)]
+pub struct SystemCall {
+    tracee: Tracee,
+    registers: Registers,
+}
+
+impl SystemCall {
+    /// Returns the call at which the filter has stopped a thread.
+    pub fn of(tracee: Tracee) -> SystemCall {
+        SystemCall { tracee, registers: tracee.registers() }
+    }
+
+    pub fn number(&self) -> i64 {
+        self.registers.orig_rax as i64
+    }
+
+    pub fn arguments(&self) -> [u64; 6] {
+        let Registers { rdi, rsi, rdx, r10, r8, r9, .. } = self.registers;
+        [rdi, rsi, rdx, r10, r8, r9]
+    }
+
+    /// Returns the address of the instruction behind it.
+    pub fn address(&self) -> u64 {
+        self.registers.rip
+    }
+
+    /// Returns the registers with other values for the first arguments.
+    fn with(&self, first: &[u64]) -> Registers {
+        let mut all = self.arguments();
+        all[..first.len()].copy_from_slice(first);
+        let [rdi, rsi, rdx, r10, r8, r9] = all;
+        Registers { rdi, rsi, rdx, r10, r8, r9, ..self.registers }
+    }
+
+    /// Lets the call return this. The kernel skips it, unless it has executed it already.
+    pub fn set_result(&self, result: i64) {
+        self.tracee.set_registers(&Registers { orig_rax: NONE, rax: result as u64, ..self.registers });
+    }
+
+    /// Lets the kernel execute the call, which must not sleep, and returns its result.
+    pub fn finish(&self) -> i64 {
+        self.tracee.finish_call().rax as i64
+    }
+
+    /// Like [`SystemCall::finish`], for another call in its place. The program finds its own arguments in its registers.
+    pub fn substitute(&self, number: i64, arguments: &[u64]) -> i64 {
+        self.tracee.set_registers(&Registers { orig_rax: number as u64, ..self.with(arguments) });
+        let result = self.finish();
+        self.tracee.set_registers(&Registers { rax: result as u64, ..self.registers });
+        result
+    }
+
+    /// Lets the thread make the call anew when it goes on, after the handlers of its signals.
+    pub fn rewind(&self) {
+        let Registers { rip, orig_rax, .. } = self.registers;
+        self.tracee.set_registers(&Registers {
+            rip: rip - LENGTH,
+            rax: orig_rax,
+            orig_rax: NONE,
+            ..self.registers
+        });
+    }
+
+    /// Takes the thread back to the beginning of the call, and lets it pass through a stop of its process on the way.
+    pub fn enter_again(&self) {
+        // The handler of a signal would run in between.
+        let blocked = self.tracee.blocked_signals();
+        self.tracee.block_signals(u64::MAX);
+
+        self.rewind();
+        self.tracee.run_until(Stop::Event(libc::PTRACE_EVENT_SECCOMP));
+        self.tracee.block_signals(blocked);
+    }
+
+    /// Lets the thread make another call first, and returns its result.
+    pub fn precede_with(&self, number: i64, arguments: &[u64]) -> i64 {
+        let result = self.substitute(number, arguments);
+        self.enter_again();
+        result
+    }
+
+    /// Ends the call as a pending signal does: it fails or begins again, as the handler has requested.
+    pub fn interrupt(&self) {
+        const ERESTARTSYS: i64 = 512;
+        self.set_result(0);
+        self.finish();
+        self.tracee.set_registers(&Registers { rax: -ERESTARTSYS as u64, ..self.registers });
+    }
+
+    /// Executes `execve` in a process that also has these `others` threads. Returns whether it has succeeded. Then they are gone,
+    /// and the thread stands at its event with the id of `leader`.
+    pub fn replace_program(&self, leader: Tracee, others: &[Tracee]) -> bool {
+        let mut all = [others, &[self.tracee]].concat();
+        all.extend((!all.contains(&leader)).then_some(leader));
+        self.tracee.resume_until_call(0);
+
+        // The kernel waits for the end of each other thread, and no call of ours waits for just these.
+        loop {
+            for tracee in &all {
+                match tracee.stop_if_any() {
+                    Some(Stop::Event(libc::PTRACE_EVENT_EXEC)) => return true,
+                    Some(Stop::Call | Stop::Gone(_)) if *tracee == self.tracee => return false,
+                    Some(Stop::Gone(_)) | None => {}
+                    Some(_) => tracee.resume(0),
+                }
+            }
+            std::thread::yield_now();
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! Runs one thread from stop to stop, until it waits or has ended.
+
+use super::NEVER;
+use super::calls::{Call, Machine, Step};
+use super::schedule::Scheduler;
+use super::schedule::clock::SECOND;
+use super::schedule::order::Interruption;
+use super::schedule::thread::Thread;
+use super::table::{self, Policy};
+use super::trace::instructions;
+use super::trace::spins::{self, Finding};
+use super::trace::system_call::SystemCall;
+use super::trace::tracee::{Stop, Tracee};
+use std::rc::Rc;
+
+/// How long a thread waits that is busy, or sleeps in a call that is not handled, in nanoseconds.
+pub const PAUSE: u64 = 1_000_000;
+/// The number of stops at one instant from which on a thread counts as busy, so that time must pass.
+const MAX_STOPS: u32 = 20_000;
+/// How many more it then gets for each [`PAUSE`].
+const STOPS_OF_BUSY: u32 = 64;
+/// After so many real nanoseconds of work without a stop, a thread is examined for a loop of up to so many instructions. A step
+/// takes microseconds, so this costs a thread that computes a few percent.
+const EXAMINATIONS: [(u64, usize); 5] =
+    [(3_000_000, 24), (60_000_000, 256), (SECOND / 2, 2_048), (SECOND * 3 / 2, 8_192), (LONGEST_WORK, 8_192)];
+/// After so many it is stopped at an arbitrary point, and then waits for so long in virtual time.
+const LONGEST_WORK: u64 = 3 * SECOND;
+const PAUSE_OF_WORKING: u64 = 20 * PAUSE;
+
+pub struct Turn<'t> {
+    scheduler: &'t mut Scheduler,
+    machine: &'t mut Machine,
+    thread: &'t mut Thread,
+    /// Whether the thread may have made a descriptor ready.
+    has_stirred: bool,
+}
+
+/// How the running thread goes on.
+#[derive(PartialEq, Eq)]
+enum Next {
+    Continues,
+    Waits,
+    HasEnded,
+}
+
+/// Why the running thread no longer runs.
+enum Halt {
+    At(Stop),
+    /// It was stopped, and must wait for so long.
+    For(u64),
+}
+
+impl Turn<'_> {
+    /// Runs the thread at this place. Returns whether it may have made a descriptor ready.
+    pub fn run(scheduler: &mut Scheduler, machine: &mut Machine, place: usize) -> bool {
+        let mut thread = scheduler.threads.remove(place);
+        (thread.is_ready, thread.is_urgent) = (false, false);
+        if thread.stops.0 != scheduler.clocks.monotonic {
+            let stops = if thread.stops.1 > MAX_STOPS { MAX_STOPS - STOPS_OF_BUSY } else { 0 };
+            thread.stops = (scheduler.clocks.monotonic, stops);
+        }
+
+        let mut turn = Turn { scheduler, machine, thread: &mut thread, has_stirred: false };
+        let end = std::iter::repeat_with(|| turn.step()).find(|next| *next != Next::Continues);
+        let has_stirred = turn.has_stirred || machine.watches_files;
+        if end == Some(Next::Waits) {
+            scheduler.threads.push(thread);
+        }
+        has_stirred
+    }
+
+    fn step(&mut self) -> Next {
+        if self.thread.stops.1 > MAX_STOPS && self.thread.waiting.is_none() && self.thread.signal == 0 {
+            return self.pause(PAUSE);
+        }
+        if !self.attempt() || self.scheduler.obstacle.is_some() {
+            return Next::Waits;
+        }
+
+        (self.thread.deadline, self.thread.known_signals) = (NEVER, 0);
+        self.scheduler.show_clocks(self.thread);
+        // A thread that has spun probably still does, which is quicker to see than to wait for.
+        let halt = self.thread.spins_in.take().and_then(|length| self.examine(length));
+        let halt = halt.unwrap_or_else(|| self.resume());
+        self.scheduler.collect_clock(self.thread);
+
+        match halt {
+            Halt::At(stop) => self.handle(stop),
+            Halt::For(time) => self.pause(time),
+        }
+    }
+
+    fn pause(&mut self, time: u64) -> Next {
+        self.thread.deadline = self.scheduler.after(time);
+        Next::Waits
+    }
+
+    /// Attempts the call of the thread, if it stands at one. Returns whether the thread can go on.
+    fn attempt(&mut self) -> bool {
+        let Some(system_call) = self.thread.call.take() else { return true };
+        let (number, shared) = (system_call.number(), Rc::clone(&self.machine.shared));
+        let row = table::row(number);
+        self.has_stirred |= !row.is_quiet;
+
+        let outcome = match row.policy {
+            Policy::Handled(handler) => {
+                #[cfg(test)]
+                super::tests::REACHED.with_borrow_mut(|reached| reached.insert(row.name));
+                handler(&mut Call::new(
+                    self.scheduler,
+                    self.machine,
+                    &mut shared.borrow_mut(),
+                    self.thread,
+                    &system_call,
+                ))
+            }
+            // A filter of the program itself can stop any call.
+            Policy::Kernel(_) => Ok(Step::Execute),
+            Policy::Absent => {
+                self.report(number, "is absent from the simulator, and has failed with ENOSYS");
+                Err(libc::ENOSYS)
+            }
+            Policy::Undecided => {
+                self.report(
+                    number,
+                    "is not simulated, so the kernel has executed it, and its result may not repeat",
+                );
+                Ok(Step::Execute)
+            }
+        };
+
+        match outcome {
+            Ok(Step::Execute) => {}
+            Ok(Step::Return(result)) => system_call.set_result(result),
+            Ok(Step::Wait(waiting)) => {
+                (self.thread.call, self.thread.waiting) = (Some(system_call), Some(waiting))
+            }
+            Err(error) => system_call.set_result(-i64::from(error)),
+        }
+        self.thread.call.is_none()
+    }
+
+    fn report(&mut self, number: i64, what: &str) {
+        self.machine.differences.insert(format!("the system call {} {what}", table::name(number)));
+    }
+
+    /// Lets the thread run. It is stopped by force if it spins, or sleeps in the kernel.
+    fn resume(&mut self) -> Halt {
+        let (tracee, leader) = (self.thread.tracee, self.thread.leader);
+        let (mut examinations, mut was_asleep, mut begun) = (EXAMINATIONS.iter().peekable(), false, None);
+        tracee.resume(std::mem::take(&mut self.thread.signal));
+        loop {
+            if let Some(stop) = tracee.next_stop() {
+                return Halt::At(stop);
+            }
+            // Nearly always the thread stops before the next tick.
+            let Some(begun) = begun else {
+                begun = Some(leader.processor_time());
+                continue;
+            };
+
+            let state = tracee.file("stat").rsplit(") ").next().and_then(|rest| rest.chars().next());
+            let (is_asleep, worked) = (state == Some('S'), leader.processor_time().saturating_sub(begun));
+            if state == Some('Z') {
+                return Halt::At(Stop::Gone(libc::SIGKILL));
+            }
+            if std::mem::replace(&mut was_asleep, is_asleep) && is_asleep {
+                return interrupt(tracee).unwrap_or_else(|| self.leave_kernel());
+            }
+
+            let Some((time, longest)) = examinations.next_if(|(time, _)| worked >= *time) else { continue };
+            if let Some(halt) = interrupt(tracee).or_else(|| self.examine(*longest)) {
+                return halt;
+            }
+            if *time == LONGEST_WORK || self.machine.inexact.is_some() {
+                return self.stop_anywhere();
+            }
+            tracee.resume(0);
+        }
+    }
+
+    /// Looks whether the thread spins in a loop of at most this length; `None` if it just goes on.
+    fn examine(&mut self, longest: usize) -> Option<Halt> {
+        match spins::examine(self.thread.tracee, longest) {
+            Finding::Spins(length) => {
+                self.thread.spins_in = Some(length);
+                Some(Halt::For(self.thread.idle_pause()))
+            }
+            Finding::Stopped(stop) => Some(Halt::At(stop)),
+            Finding::Works => None,
+        }
+    }
+
+    fn stop_anywhere(&mut self) -> Halt {
+        let (name, seconds) = (self.thread.tracee.file("comm"), LONGEST_WORK / SECOND);
+        self.machine.inexact.get_or_insert(format!(
+            "the thread {:?} computed for {seconds} s without a system call, or spun in a loop that counts its rounds, and was \
+             stopped at an arbitrary point",
+            name.trim_end()
+        ));
+        Halt::For(PAUSE_OF_WORKING)
+    }
+
+    /// Lets the thread make a call again in which it has slept.
+    fn leave_kernel(&mut self) -> Halt {
+        let number = SystemCall::of(self.thread.tracee).number();
+        // A named pipe that is older than the sandbox shows only now.
+        let is_open =
+            [libc::SYS_open, libc::SYS_openat, libc::SYS_creat, libc::SYS_openat2].contains(&number);
+        if !is_open || std::mem::replace(&mut self.machine.has_named_pipes, true) {
+            self.report(
+                number,
+                "has blocked in the kernel, so it was interrupted, and made again a millisecond later",
+            );
+        }
+        self.has_stirred = true;
+        Halt::For(PAUSE)
+    }
+
+    fn handle(&mut self, stop: Stop) -> Next {
+        let (scheduler, thread) = (&mut *self.scheduler, &mut *self.thread);
+        let tracee = thread.tracee;
+        match stop {
+            // These depend on real time, and must leave no trace.
+            Stop::Event(libc::PTRACE_EVENT_STOP) => return Next::Continues,
+            Stop::Event(libc::PTRACE_EVENT_SECCOMP) => return self.enter_call(),
+            _ => (thread.stops.1, self.has_stirred) = (thread.stops.1 + 1, true),
+        }
+
+        match stop {
+            Stop::Event(
+                event @ (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK),
+            ) => {
+                let (child, is_suspended) =
+                    (Tracee(tracee.event_message()), event == libc::PTRACE_EVENT_VFORK);
+                child.wait();
+                scheduler.add_thread(child, Some(thread), is_suspended);
+                // Either may go on first.
+                thread.is_ready = !is_suspended;
+                return Next::Waits;
+            }
+            Stop::Event(libc::PTRACE_EVENT_EXEC) => scheduler.begin_program(thread),
+            Stop::Event(libc::PTRACE_EVENT_EXIT) => {
+                scheduler.end_thread(thread, tracee.event_message());
+                return Next::HasEnded;
+            }
+            Stop::Gone(status) => {
+                scheduler.end_process(thread.leader, Some(tracee), status);
+                return Next::HasEnded;
+            }
+            Stop::Group => {
+                scheduler.stop_process(thread.leader);
+                (thread.is_stopped, thread.is_ready) = (true, true);
+                return Next::Waits;
+            }
+            Stop::Signal(libc::SIGSEGV) if scheduler.read_counter(thread) => {}
+            Stop::Signal(libc::SIGTRAP)
+                if instructions::emulate_replaced(tracee, || scheduler.entropy.bits()) => {}
+            Stop::Signal(signal) => {
+                tracee.change_signal(|info| scheduler.complete_info(thread.leader, info));
+                thread.signal = signal;
+            }
+            Stop::Event(_) | Stop::Call => {}
+        }
+        Next::Continues
+    }
+
+    fn enter_call(&mut self) -> Next {
+        let (scheduler, thread) = (&mut *self.scheduler, &mut *self.thread);
+        let number = thread.call.insert(SystemCall::of(thread.tracee)).number();
+        thread.stops.1 += 1;
+
+        // The first process of a machine is Tribunal's own.
+        if thread.leader == scheduler.first || !table::row(number).is_visible {
+            return Next::Continues;
+        }
+        match scheduler.order.interruption(thread, &scheduler.threads) {
+            Some(Interruption::Yield) => thread.is_ready = true,
+            Some(Interruption::Delay(time)) => thread.deadline = scheduler.after(time),
+            Some(Interruption::Pause) => thread.is_paused = true,
+            None => return Next::Continues,
+        }
+        Next::Waits
+    }
+}
+
+/// Stops a running thread. Returns its own stop if that has come first.
+fn interrupt(tracee: Tracee) -> Option<Halt> {
+    tracee.interrupt();
+    let stop = tracee.wait();
+    // The request may still be pending, and would cut the call short.
+    if stop == Stop::Event(libc::PTRACE_EVENT_SECCOMP) {
+        SystemCall::of(tracee).enter_again();
+    }
+    (stop != Stop::Event(libc::PTRACE_EVENT_STOP)).then_some(Halt::At(stop))
+}

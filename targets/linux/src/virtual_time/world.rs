@@ -1,0 +1,411 @@
+//! Machines in one virtual time, with a network between them. Each runs one sandbox at a time.
+//!
+//! The first machine is the controller. Its program starts those of the others, and injects their faults, by [`Request`]s.
+
+use super::calls::{Machine, Shared};
+use super::profile::Profile;
+use super::schedule::order::Delays;
+use super::trace::launch::Interior;
+use super::trace::node_view::Installation;
+use super::trace::tracee::Tracee;
+use super::trace::tracer::allow_all_descriptors;
+use super::{NEVER, Sandbox, Supervisor};
+use crate::clock::{ClockChange, ClockOffset, ClockShifts};
+use crate::virtual_time::layout::{Layout, RUN};
+use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_of};
+use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
+use crate::world_mark::VARIABLE;
+use history::Rng;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How long each machine has run at the beginning, times its number plus one. So monotonic clocks cannot be compared.
+const UPTIME: u64 = 1_000_000_000_000;
+/// How long a machine has run when its program begins after a power cut.
+const BOOT: u64 = 20_000_000_000;
+/// The longest time before a program begins. Otherwise the timers of all nodes would expire together.
+const LONGEST_START: u64 = 5_000_000;
+/// How long a machine stands still at a crash point. The controller injects its fault in this time.
+const HOLD: u64 = 20_000_000;
+/// How many machines run in one call of [`World::advance`], at most.
+const STEPS: usize = 256;
+
+/// A test in virtual time. All its processes are killed when this is dropped.
+#[derive(Debug)]
+pub struct World {
+    hosts: BTreeMap<Host, HostState>,
+    installations: BTreeMap<Host, RefCell<Installation>>,
+    shared: Rc<RefCell<Shared>>,
+    layout: Layout,
+    now: u64,
+    rng: Rng,
+    starts: u32,
+    /// Until when threads of nodes are delayed harshly.
+    harsh_until: u64,
+    inexact: Option<String>,
+    /// The differences from Linux that programs have met, each with their machines.
+    differences: BTreeMap<String, BTreeSet<String>>,
+    supervisor: Supervisor,
+}
+
+/// A machine, which outlasts the programs on it.
+#[derive(Debug, Default)]
+struct HostState {
+    name: String,
+    sandbox: Option<Sandbox>,
+    log: Option<File>,
+    /// When the sandbox runs next unless something arrives, and when it may run at the earliest.
+    due: u64,
+    earliest: u64,
+    is_paused: bool,
+    is_off: bool,
+    /// How far its time of day is ahead, and whether that was set since its program began.
+    clock: ClockOffset,
+    was_clock_set: bool,
+    /// How often it has lost its power, and when the first program after that has begun.
+    boots: u64,
+    booted: Option<u64>,
+    /// How its last program has ended, and the thread of the controller that waits for that.
+    exit: Option<i32>,
+    waiter: Option<Tracee>,
+}
+
+impl HostState {
+    fn next_run(&self) -> u64 {
+        if self.sandbox.is_none() || self.is_paused || self.is_off {
+            NEVER
+        } else {
+            self.due.max(self.earliest)
+        }
+    }
+}
+
+impl World {
+    /// Starts the controller, which does nothing before [`World::advance`]. All random choices come from `rng`.
+    ///
+    /// # Errors
+    /// If this machine does not allow it: why.
+    pub fn start(layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
+        allow_all_descriptors();
+        let mut world = World {
+            hosts: BTreeMap::new(),
+            installations: BTreeMap::new(),
+            shared: Shared::new(layout.control_port, &rng)?,
+            layout,
+            now: 0,
+            rng,
+            starts: 0,
+            harsh_until: 0,
+            inexact: None,
+            differences: BTreeMap::new(),
+            supervisor: Supervisor::new()?,
+        };
+        world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
+        Ok(world)
+    }
+
+    /// Returns the virtual time since the beginning.
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.now)
+    }
+
+    /// Returns why another run with the same seed may differ, if it may.
+    pub fn inexact(&self) -> Option<String> {
+        self.inexact.clone()
+    }
+
+    /// Returns a directory that is read-only for nodes because it cannot have a layer, and the error.
+    pub fn without_layer(&self) -> Option<String> {
+        self.installations.values().find_map(|it| it.borrow().without_layer.clone())
+    }
+
+    /// Returns a sentence for each difference from Linux that a program has met.
+    pub fn differences(&self) -> Vec<String> {
+        let list = |names: &BTreeSet<String>| Vec::from_iter(names.iter().cloned()).join(", ");
+        self.differences.iter().map(|(what, names)| format!("on {}, {what}", list(names))).collect()
+    }
+
+    /// Sends a signal to the first process of the controller.
+    pub fn signal(&mut self, signal: i32) {
+        self.wake(CONTROLLER).sandbox.iter_mut().for_each(|sandbox| sandbox.signal_first(signal));
+    }
+
+    /// Runs the machines for a moment, and adds what the controller prints to `output`. Returns its status once it has ended.
+    ///
+    /// # Errors
+    /// If a program does something that cannot be followed: which one, and what.
+    pub fn advance(&mut self, output: &mut Output) -> Result<Option<ExitStatus>, String> {
+        for _ in 0..STEPS {
+            let (due, host) =
+                self.hosts.iter().map(|(host, it)| (it.next_run(), *host)).min().unwrap_or((NEVER, 0));
+            let arrival = self.shared.borrow().network.due();
+            if arrival.min(due) == NEVER {
+                return Err("all programs wait for each other".to_owned());
+            }
+            self.now = self.now.max(arrival.min(due));
+            self.shared.borrow_mut().network.now = self.now;
+
+            if arrival <= due {
+                self.shared.borrow_mut().network.deliver();
+            } else {
+                self.run(host, output).map_err(|why| format!("{}: {why}", self.hosts[&host].name))?;
+            }
+            let woken = std::mem::take(&mut self.shared.borrow_mut().network.woken);
+            woken.into_iter().for_each(|host| _ = self.wake(host));
+
+            if let Some(status) = self.hosts[&CONTROLLER].exit {
+                return Ok(Some(ExitStatus::from_raw(status)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a machine, and lets its program look at what changes.
+    fn wake(&mut self, host: Host) -> &mut HostState {
+        let state = self.hosts.entry(host).or_default();
+        state.due = state.due.min(self.now);
+        state.sandbox.iter_mut().for_each(|sandbox| sandbox.is_stirred = true);
+        state
+    }
+
+    /// Runs the program of a machine until all its threads wait.
+    fn run(&mut self, host: Host, of_controller: &mut Output) -> Result<(), String> {
+        let now = self.now;
+        let Some(state @ HostState { sandbox: Some(_), .. }) = self.hosts.get_mut(&host) else {
+            return Ok(());
+        };
+        let Some(sandbox) = &mut state.sandbox else { return Ok(()) };
+
+        let monotonic =
+            state.booted.map_or(UPTIME * (u64::from(host) + 1) + now, |booted| BOOT + now - booted);
+        // No two real machines show the same nanosecond, and programs seed their random numbers with it.
+        let wall_offset = (self.layout.epoch + now - monotonic + 97 * u64::from(host))
+            .saturating_add_signed(state.clock.ahead(now as i64));
+        let delays = if now < self.harsh_until { Delays::HARSH } else { Delays::USUAL };
+        sandbox.scheduler.order.delays = (host != CONTROLLER).then_some(delays);
+
+        let mut own = Output::default();
+        let result = sandbox.run(
+            Clocks { monotonic, wall_offset },
+            if host == CONTROLLER { of_controller } else { &mut own },
+        )?;
+        if let Some(log) = &mut state.log {
+            log.write_all(&own.data).map_err(|error| format!("cannot write its log: {error}"))?;
+        }
+        self.inexact =
+            self.inexact.take().or_else(|| Some(format!("on {}, {}", state.name, sandbox.inexact()?)));
+        self.shared.borrow_mut().network.woken.remove(&host);
+
+        for difference in sandbox.take_differences() {
+            self.differences.entry(difference).or_default().insert(state.name.clone());
+        }
+
+        let machine = &mut sandbox.machine;
+        let requests = std::mem::take(&mut machine.requests);
+        if std::mem::take(&mut machine.is_held) {
+            state.earliest = now + HOLD;
+        }
+        match result {
+            State::Waiting(NEVER) => state.due = NEVER,
+            State::Waiting(deadline) => {
+                state.due = now
+                    .saturating_add(deadline.saturating_sub(monotonic).max(1))
+                    .checked_next_multiple_of(RESOLUTION)
+                    .unwrap_or(NEVER)
+            }
+            State::Exited(status) => self.end_program(host, status.into_raw()),
+        }
+
+        for (thread, request) in requests {
+            let request = serde_json::from_slice(&request).map_err(|error| error.to_string());
+            let answer = request.and_then(|request| self.execute(request, thread)).transpose();
+            answer.into_iter().for_each(|answer| self.answer(thread, &answer));
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, thread: Tracee, answer: &Result<Answer, String>) {
+        let answer = serde_json::to_vec(answer).unwrap_or_default();
+        self.wake(CONTROLLER).sandbox.iter_mut().for_each(|sandbox| sandbox.answer(thread, &answer));
+    }
+
+    /// Starts the program of a machine, and returns its process id.
+    fn start_program(
+        &mut self,
+        host: Host,
+        (name, directory): (String, Option<&Path>),
+        command: Vec<OsString>,
+        variables: Vec<(OsString, OsString)>,
+    ) -> Result<i32, String> {
+        let mut rng = self.rng.split(&format!("{host} {}", self.starts));
+        // Programs make ids from their process id, and the controller tells the programs of a node apart by it.
+        let pid = 100 + self.starts * 150 % 29_000;
+        self.starts += 1;
+
+        let usual =
+            if host == CONTROLLER { &self.layout.controller_environment } else { &self.layout.environment };
+        let mut environment: BTreeMap<_, _> = usual.iter().cloned().collect();
+        environment.extend(variables.into_iter().chain([(VARIABLE.into(), "1".into())]));
+        let (data, visible) = (self.layout.run.clone(), self.layout.visible.clone());
+        let program = Program { command, environment: environment.into_iter().collect(), data, visible, pid };
+
+        let has_disks = !self.shared.borrow().files.disks.is_empty() || host == CONTROLLER;
+        let interior = Interior {
+            layout: &self.layout,
+            name: &name,
+            address: address_of(host),
+            node: directory.map(|directory| (directory, &*self.installations.entry(host).or_default())),
+            joins_output: host != CONTROLLER,
+        };
+        let processors = if host == CONTROLLER { 1 } else { self.layout.processors.clamp(1, 64) };
+        let mut machine =
+            Machine::new(host, Profile { has_disks, processors, ..Profile::MACHINE }, &self.shared);
+        let HostState { clock, boots, booted, .. } = *self.hosts.entry(host).or_default();
+        machine.boots = boots;
+        let sandbox = self.supervisor.spawn_inside(&program, Some(&interior), machine, &rng)?;
+        self.shared.borrow_mut().network.set_power(host, true);
+
+        let earliest = (self.now + rng.below(LONGEST_START)).next_multiple_of(RESOLUTION);
+        let booted = booted.or((boots > 0).then_some(earliest));
+        *self.wake(host) = HostState {
+            name,
+            sandbox: Some(sandbox),
+            earliest,
+            clock,
+            boots,
+            booted,
+            ..HostState::default()
+        };
+        Ok(pid as i32)
+    }
+
+    /// Kills what is left of the program of a machine, which has ended with this status of wait(2).
+    fn end_program(&mut self, host: Host, status: i32) {
+        let state = self.wake(host);
+        if state.sandbox.take().is_none() {
+            return;
+        }
+        (state.exit, state.log) = (Some(status), None);
+
+        let waiter = state.waiter.take();
+        self.shared.borrow_mut().network.collect();
+        waiter.into_iter().for_each(|waiter| self.answer(waiter, &Ok(Answer::Exited(status))));
+    }
+
+    /// Executes a request of a thread of the controller. Returns the answer, unless that comes later.
+    fn execute(&mut self, request: Request, thread: Tracee) -> Result<Option<Answer>, String> {
+        Ok(Some(match request {
+            Request::Start { host, name, command, environment, log } => {
+                let path = self.outside(&log)?;
+                let log = File::options().append(true).create(true).open(&path);
+                let log = log.map_err(|error| format!("cannot open its log: {error}"))?;
+                let pid = self.start_program(host, (name, path.parent()), command, environment)?;
+                self.wake(host).log = Some(log);
+                Answer::Started(pid)
+            }
+            Request::Wait(host) => {
+                let state = self.hosts.entry(host).or_default();
+                state.waiter = state.exit.is_none().then_some(thread);
+                return Ok(state.exit.map(Answer::Exited));
+            }
+            Request::Signal(host, signal) => {
+                self.send_signal(host, signal);
+                Answer::Done
+            }
+            Request::IsPaused(host) => {
+                let state = self.hosts.get(&host).filter(|state| state.sandbox.is_some());
+                Answer::Paused(state.map(|state| state.is_paused))
+            }
+            Request::SetPower(host, is_on) => {
+                self.shared.borrow_mut().network.set_power(host, is_on);
+                self.wake(host).is_off = !is_on;
+                Answer::Done
+            }
+            Request::CutPower(host, _) => {
+                self.installations.entry(host).or_default().get_mut().cut_power();
+                if let Some(state) = self.hosts.get_mut(&host).filter(|state| state.sandbox.is_none()) {
+                    (state.boots, state.booted) = (state.boots + 1, None);
+                }
+                self.shared.borrow_mut().execute(request)?
+            }
+            Request::ChangeClock(host, change) => self.change_clock(host, change)?,
+            Request::Mount(host, directory) => {
+                self.shared.borrow_mut().mount(host, &self.outside(&directory)?)?;
+                Answer::Done
+            }
+            Request::DelayThreads(time) => {
+                self.harsh_until = self.now.saturating_add(time.as_nanos() as u64);
+                Answer::Done
+            }
+            Request::PauseThread(host) => {
+                self.wake(host).sandbox.iter_mut().for_each(Sandbox::pause_thread);
+                Answer::Done
+            }
+            Request::PausedThread(host) => Answer::Thread(
+                self.hosts.get(&host).and_then(|state| state.sandbox.as_ref()?.paused_thread()),
+            ),
+            Request::ResumeThreads => Answer::Count(self.resume_threads()),
+            Request::Reseed(seed) => {
+                self.reseed(Rng::new(seed));
+                Answer::Done
+            }
+            other => self.shared.borrow_mut().execute(other)?,
+        }))
+    }
+
+    fn send_signal(&mut self, host: Host, signal: i32) {
+        match signal {
+            libc::SIGKILL => self.end_program(host, libc::SIGKILL),
+            libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
+            _ => self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal(signal)),
+        }
+    }
+
+    /// Lets all paused threads go on, and returns their number.
+    fn resume_threads(&mut self) -> usize {
+        let hosts = Vec::from_iter(self.hosts.keys().copied());
+        hosts
+            .into_iter()
+            .filter(|host| self.wake(*host).sandbox.as_mut().is_some_and(Sandbox::resume_thread))
+            .count()
+    }
+
+    /// Returns the path that a file of the run has outside.
+    fn outside(&self, inside: &Path) -> Result<PathBuf, String> {
+        let relative =
+            inside.strip_prefix(RUN).map_err(|_| format!("{} is no file of the run", inside.display()))?;
+        Ok(self.layout.run.join(relative))
+    }
+
+    fn change_clock(&mut self, host: Host, change: ClockChange) -> Result<Answer, String> {
+        let (now, state) = (self.now as i64, self.wake(host));
+        let shifts = |clock: ClockOffset| ClockShifts {
+            wall: clock.shift(now),
+            monotonic: ClockOffset::default().shift(now),
+        };
+
+        // A new program has had the wrong time from its beginning. The controller sets it again, and compares it with the true one.
+        let before = if state.was_clock_set { state.clock } else { ClockOffset::default() };
+        state.clock = state.clock.changed(now, change, false).map_err(|error| error.to_string())?;
+        state.was_clock_set = true;
+        Ok(Answer::Clocks(shifts(before), shifts(state.clock)))
+    }
+
+    fn reseed(&mut self, rng: Rng) {
+        for (host, state) in &mut self.hosts {
+            state.sandbox.iter_mut().for_each(|sandbox| sandbox.reseed_all(&rng.split(&host.to_string())));
+        }
+        let shared = &mut *self.shared.borrow_mut();
+        shared.network.reseed(rng.split("network"));
+        shared.crash_points.rng = rng.split("crash points");
+        (shared.files.rng, self.rng) = (rng.split("disks"), rng);
+    }
+}
