@@ -9,7 +9,7 @@ use super::schedule::thread::Thread;
 use super::table::{self, Policy};
 use super::trace::instructions;
 use super::trace::spins::{self, Finding};
-use super::trace::system_call::SystemCall;
+use super::trace::system_call::{ERESTARTSYS, SystemCall};
 use super::trace::tracee::{Stop, Tracee};
 use std::rc::Rc;
 
@@ -135,6 +135,7 @@ impl Turn<'_> {
             Ok(Step::Wait(waiting)) => {
                 (self.thread.call, self.thread.waiting) = (Some(system_call), Some(waiting))
             }
+            Err(ERESTARTSYS) => system_call.rewind(),
             Err(error) => system_call.set_result(-i64::from(error)),
         }
         self.thread.call.is_none()
@@ -184,7 +185,8 @@ impl Turn<'_> {
         match spins::examine(self.thread.tracee, longest) {
             Finding::Spins(length) => {
                 self.thread.spins_in = Some(length);
-                Some(Halt::For(self.thread.idle_pause()))
+                // Each further look at a long loop is slow.
+                Some(Halt::For((self.thread.idle_pause() * (1 + length as u64 / 16)).min(PAUSE_OF_WORKING)))
             }
             Finding::Stopped(stop) => Some(Halt::At(stop)),
             Finding::Works => None,

@@ -210,9 +210,7 @@ fn require(condition: bool, error: i32) -> Result<(), i32> {
 }
 
 fn result_of(returned: i64) -> Result<u64, i32> {
-    // A pending signal ends some calls with a number that only the kernel knows.
-    const RESTART: i64 = -512;
-    u64::try_from(returned).map_err(|_| if returned == RESTART { libc::EINTR } else { -returned as i32 })
+    u64::try_from(returned).map_err(|_| -returned as i32)
 }
 
 fn number_of(error: io::Error) -> i32 {

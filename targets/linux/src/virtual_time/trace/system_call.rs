@@ -7,6 +7,9 @@ const LENGTH: u64 = 2;
 /// The number that makes the kernel skip a call.
 const NONE: u64 = u64::MAX;
 
+/// The error of a call that a pending signal has ended before it did anything. Programs never see it.
+pub const ERESTARTSYS: i32 = 512;
+
 /// A call with the registers that its thread had at its beginning.
 #[derive(Debug, Clone, Copy)]
 pub struct SystemCall {
@@ -76,7 +79,10 @@ impl SystemCall {
         // The handler of a signal would run in between.
         let blocked = self.tracee.blocked_signals();
         self.tracee.block_signals(u64::MAX);
+        self.return_to_beginning(blocked);
+    }
 
+    fn return_to_beginning(&self, blocked: u64) {
         self.rewind();
         self.tracee.run_until(Stop::Event(libc::PTRACE_EVENT_SECCOMP));
         self.tracee.block_signals(blocked);
@@ -84,14 +90,16 @@ impl SystemCall {
 
     /// Lets the thread make another call first, and returns its result.
     pub fn precede_with(&self, number: i64, arguments: &[u64]) -> i64 {
-        let result = self.substitute(number, arguments);
-        self.enter_again();
+        let blocked = self.tracee.blocked_signals();
+        self.tracee.block_signals(u64::MAX);
+        self.tracee.set_registers(&Registers { orig_rax: number as u64, ..self.with(arguments) });
+        let result = self.finish();
+        self.return_to_beginning(blocked);
         result
     }
 
     /// Ends the call as a pending signal does: it fails or begins again, as the handler has requested.
     pub fn interrupt(&self) {
-        const ERESTARTSYS: i64 = 512;
         self.set_result(0);
         self.finish();
         self.tracee.set_registers(&Registers { rax: -ERESTARTSYS as u64, ..self.registers });
