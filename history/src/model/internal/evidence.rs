@@ -5,6 +5,9 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The words in the evidence of a power cut before the lost files that a node has not changed since its first start.
+pub const FIRST_START_LOSSES: &str = "unsynced since the first start:";
+
 /// One observation, such as the exit of a process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Fact {

@@ -12,7 +12,7 @@ pub use super::compat::logs::{Resume, Unfinished};
 pub use super::outcome::PROGRAM_IS_STARTING;
 pub use call_name::CallName;
 pub use end::End;
-pub use evidence::{Evidence, Fact, FaultResult};
+pub use evidence::{Evidence, FIRST_START_LOSSES, Fact, FaultResult};
 pub use fault::{Fault, Kind, OpenFault};
 pub use traffic::ServiceTraffic;
 pub use trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};

@@ -19,6 +19,8 @@ pub enum Effect {
     Write { offset: u64, data: Vec<u8>, is_direct: bool },
     /// The length is set.
     Resize(u64),
+    /// Blocks are allocated up to this offset, and the file is at least so long.
+    Allocate(u64),
     /// The rules get this event.
     Record(Event),
     /// The kernel drops this many references.
@@ -104,7 +106,7 @@ impl Backlog {
     pub fn edits(&self) -> impl Iterator<Item = (&Entry, u64)> {
         self.entries.iter().filter_map(|entry| match &entry.effect {
             Effect::Write { data, .. } => Some((entry, data.len() as u64)),
-            Effect::Resize(_) => Some((entry, 0)),
+            Effect::Resize(_) | Effect::Allocate(_) => Some((entry, 0)),
             Effect::Record(_) | Effect::Forget(_) => None,
         })
     }
@@ -118,6 +120,7 @@ impl Backlog {
         self.edits_of(number).fold(released, |size, entry| match &entry.effect {
             Effect::Write { offset, data, .. } => size.max(offset + data.len() as u64),
             Effect::Resize(size) => *size,
+            Effect::Allocate(end) => size.max(*end),
             Effect::Record(_) | Effect::Forget(_) => size,
         })
     }
@@ -144,6 +147,7 @@ impl Backlog {
                     buffer[range.clone()].copy_from_slice(&data[skipped..skipped + range.len()]);
                 }
                 Effect::Resize(size) => buffer.resize(index(*size), 0),
+                Effect::Allocate(end) => buffer.resize(buffer.len().max(index(*end)), 0),
                 Effect::Record(_) | Effect::Forget(_) => {}
             }
         }

@@ -59,7 +59,7 @@ pub enum Event {
     WrittenDirectly,
     /// Its length was set to this number of bytes.
     Truncated(u64),
-    /// It was extended by fallocate(2).
+    /// Its blocks were changed by fallocate(2).
     Allocated,
     /// A descriptor of it was closed.
     Closed,
@@ -136,6 +136,12 @@ impl Durability {
     /// Returns the model that the rules follow.
     pub fn model(&self) -> DiskModel {
         self.model
+    }
+
+    /// Returns whether the journal has no open transaction.
+    #[cfg(all(test, target_arch = "x86_64"))]
+    pub fn is_committed(&self) -> bool {
+        self.running.is_none()
     }
 
     /// Returns how many unsynced bytes the disk keeps in memory. Beyond that it syncs everything, as a kernel does that runs

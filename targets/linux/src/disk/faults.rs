@@ -1,9 +1,10 @@
 //! Disk faults, and counts of their effects.
 
 use super::durability::DiskModel;
-use history::internal::Evidence;
+use history::internal::{Evidence, FIRST_START_LOSSES};
 use history::{DiskFault, Rng, Unsynced, fact};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The faults of a simulated disk. The default has none.
@@ -106,6 +107,12 @@ pub struct PowerCut {
     pub names: Vec<String>,
     /// Whether calls of sync(2) and syncfs(2) would have reached the disk.
     pub sees_syncs: bool,
+    /// How old the last lost change at each of these paths was.
+    #[serde(default)]
+    pub(super) ages: BTreeMap<String, Duration>,
+    /// The paths at which all lost changes are from the first start of the node.
+    #[serde(skip)]
+    pub(super) of_first_start: Vec<String>,
 }
 
 impl DiskCounters {
@@ -131,6 +138,26 @@ impl PowerCut {
         unsynced.map_or(!clean, |unsynced| unsynced == Unsynced::Torn).then_some(seed)
     }
 
+    /// Records that a change of this age is lost at a path.
+    pub(super) fn record_age(&mut self, path: &str, age: Duration) {
+        self.ages.entry(path.to_owned()).and_modify(|least| *least = age.min(*least)).or_insert(age);
+    }
+
+    /// Keeps only the ages of the oldest paths, because the answer to a power cut has a limited size.
+    pub(super) fn forget_young_ages(&mut self) {
+        const KEPT: usize = 1000;
+        let mut ages = Vec::from_iter(std::mem::take(&mut self.ages));
+        ages.sort_by_key(|(_, age)| std::cmp::Reverse(*age));
+        self.ages = ages.into_iter().take(KEPT).collect();
+    }
+
+    /// Makes it name the files of the first start of its node, which ended this `time` before it.
+    #[must_use]
+    pub fn after_first_start(self, time: Duration) -> PowerCut {
+        let old = self.ages.iter().filter(|(_, age)| **age >= time);
+        PowerCut { of_first_start: old.map(|(path, _)| path.clone()).collect(), ..self }
+    }
+
     /// Describes it for a history.
     pub fn evidence(&self, torn: bool) -> Evidence {
         let (cut, how) = (self, if torn { "torn: " } else { "" });
@@ -150,7 +177,11 @@ impl std::fmt::Display for PowerCut {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         const SHOWN: usize = 8;
         write!(f, "{} (disk model {}", self.losses, self.model)?;
-        for (what, paths) in [("data lost in", &self.files), ("names undone at", &self.names)] {
+        for (what, paths) in [
+            ("data lost in", &self.files),
+            ("names undone at", &self.names),
+            (FIRST_START_LOSSES, &self.of_first_start),
+        ] {
             if !paths.is_empty() {
                 write!(f, ", {what} {}", paths[..paths.len().min(SHOWN)].join(" "))?;
             }

@@ -12,7 +12,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// The kernel's inode number of the mounted directory.
 pub const ROOT: u64 = fuser::INodeNo::ROOT.0;
@@ -29,6 +29,8 @@ pub struct Inode {
     pinned: Option<Handle>,
     /// What a power cut would destroy; `None` if everything is synced.
     pub unsynced: Option<Unsynced>,
+    /// When it last got an unsynced change, in the time of the rules.
+    pub changed_at: Duration,
     /// How many references the kernel has (the lookup count of FUSE).
     lookups: u64,
     /// How often it is open for reading and writing, as it must be for changes through a mapping.
@@ -231,14 +233,16 @@ impl Inodes {
         self.all.iter().map(|(number, inode)| (*number, inode))
     }
 
-    /// Returns the unsynced changes of the file with this number, so that the caller can add one that was made at `time`.
+    /// Returns the unsynced changes of the file with this number, so that the caller can add one. That was made at this
+    /// `time` of day, and `at` this time of the rules.
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn change(&mut self, number: u64, time: SystemTime) -> io::Result<&mut Unsynced> {
+    pub fn change(&mut self, number: u64, time: SystemTime, at: Duration) -> io::Result<&mut Unsynced> {
         let length = self.size(number)?;
-        let unsynced = self.get(number)?.unsynced.get_or_insert_with(|| Unsynced::new(length));
-        unsynced.changed = time;
+        let inode = self.get(number)?;
+        let unsynced = inode.unsynced.get_or_insert_with(|| Unsynced::new(length));
+        (unsynced.changed, inode.changed_at) = (time, at);
         Ok(unsynced)
     }
 

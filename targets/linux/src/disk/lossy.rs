@@ -80,6 +80,7 @@ impl LossyDisk {
     /// If the backing directory cannot be changed.
     #[doc(hidden)]
     pub fn set_model(&self, model: DiskModel) -> Result<(), DiskError> {
+        self.invalidate_cache()?;
         self.volume.set_model(model).map_err(DiskError::at("write the unsynced data of", &self.at))
     }
 

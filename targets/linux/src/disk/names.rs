@@ -6,6 +6,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// What a power cut does to unsynced changes of names (files created, renamed, removed).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub struct Journal {
     changes: Vec<Change>,
     /// How many changes were ever made.
     made: u64,
+    /// The time that new changes get.
+    pub now: Duration,
     /// The directory with files that were removed, but not durably yet.
     attic: PathBuf,
     /// How many files were ever moved there.
@@ -58,6 +61,7 @@ struct Stored {
 struct Change {
     child: u64,
     what: ChangeKind,
+    time: Duration,
 }
 
 #[derive(Debug)]
@@ -82,6 +86,7 @@ impl Journal {
                 names,
                 changes: Vec::new(),
                 made: 0,
+                now: Duration::ZERO,
                 attic: attic.to_owned(),
                 stored: 0,
                 removed: BTreeMap::new(),
@@ -193,20 +198,20 @@ impl Journal {
     }
 
     /// Undoes every change that is not durable, the last one first, as a power cut does. Returns the directory entries that
-    /// this has changed.
+    /// this has changed, each with the time of its change.
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn undo(&mut self) -> io::Result<Vec<DirectoryEntry>> {
+    pub fn undo(&mut self) -> io::Result<Vec<(DirectoryEntry, Duration)>> {
         let mut touched = Vec::new();
         while let Some(change) = self.changes.pop() {
-            touched.extend(self.revert(change.what)?);
+            touched.extend(self.revert(change.what)?.into_iter().map(|place| (place, change.time)));
         }
         Ok(touched)
     }
 
     fn note(&mut self, child: u64, what: ChangeKind) -> io::Result<()> {
-        self.changes.push(Change { child, what });
+        self.changes.push(Change { child, what, time: self.now });
         self.made += 1;
         if self.names == NameDurability::Kept { self.commit(1) } else { Ok(()) }
     }

@@ -95,13 +95,14 @@ impl State {
     fn apply(&mut self, Entry { number, effect, moment, changed }: Entry) -> io::Result<()> {
         match effect {
             Effect::Write { offset, data, is_direct } => {
-                self.inodes.change(number, changed)?.write(offset, &data);
+                self.inodes.change(number, changed, moment.time)?.write(offset, &data);
                 if is_direct {
                     self.inodes
                         .write_back(number, |unsynced, file| unsynced.write_through(file, offset, &data))?;
                 }
             }
-            Effect::Resize(size) => self.inodes.change(number, changed)?.resize(size),
+            Effect::Resize(size) => self.inodes.change(number, changed, moment.time)?.resize(size),
+            Effect::Allocate(end) => self.inodes.change(number, changed, moment.time)?.allocate(end),
             Effect::Record(event) => self.rules.record(number, event, moment.time),
             Effect::Forget(times) => {
                 if self.inodes.forget(number, times) {
@@ -129,6 +130,7 @@ impl State {
     fn catch_up(&mut self) -> io::Result<()> {
         let time = self.now();
         self.moment = Moment { request: self.moment.request + 1, names: self.names.made(), time };
+        self.names.now = time;
         let first_held = self.backlog.first_held(time);
         self.release(first_held)?;
 
@@ -260,7 +262,9 @@ impl State {
             };
             let lost = unsynced.bytes() - kept;
             if lost > 0 || file.metadata()?.len() != unsynced.size {
-                files.extend(inode.path().map(|path| (lost, path.display().to_string())));
+                let path = inode.path().unwrap_or(Path::new("")).display().to_string();
+                cut.record_age(&path, self.moment.time.saturating_sub(inode.changed_at));
+                files.push((lost, path));
             }
             cut.losses.bytes += lost;
             cut.losses.kept += kept;
@@ -273,11 +277,16 @@ impl State {
             self.names.commit(rng.below(self.names.len() as u64 + 1) as usize)?;
         }
         cut.losses.names = self.names.len() as u64;
-        let changed = self.names.undo()?;
+        let (changed, times): (Vec<DirectoryEntry>, Vec<Duration>) = self.names.undo()?.into_iter().unzip();
         self.inodes.forget_names(&changed);
-        cut.names = changed.iter().map(|place| place.relative.display().to_string()).collect();
+        for (place, time) in changed.iter().zip(times) {
+            let path = place.relative.display().to_string();
+            cut.record_age(&path, self.moment.time.saturating_sub(time));
+            cut.names.push(path);
+        }
         cut.names.sort();
         cut.names.dedup();
+        cut.forget_young_ages();
         Ok((cut, changed))
     }
 

@@ -27,6 +27,8 @@ pub struct Unsynced {
     is_truncated: bool,
     /// The length that the next commit of the journal of ext4 records. Appended data counts only when it has its blocks.
     journaled: u64,
+    /// How far appends have filled the last page of the synced file. If that has a block, the commit records this length.
+    filled: u64,
     written: Extents,
 }
 
@@ -39,6 +41,7 @@ impl Unsynced {
             valid_until: length,
             is_truncated: false,
             journaled: length,
+            filled: 0,
             written: Extents::default(),
         }
     }
@@ -50,18 +53,32 @@ impl Unsynced {
         }
         self.written.put(offset, data);
         let end = offset + data.len() as u64;
-        self.size = self.size.max(end);
-        if end <= self.valid_until.next_multiple_of(PAGE) {
-            self.journaled = self.journaled.max(end);
+        let filled = end.min(self.valid_until.next_multiple_of(PAGE));
+        if filled > self.size.max(offset) {
+            self.filled = filled;
         }
+        self.size = self.size.max(end);
+    }
+
+    /// Adds to the changes that the file has blocks, and therefore a length, up to `end`.
+    pub fn allocate(&mut self, end: u64) {
+        (self.size, self.journaled) = (self.size.max(end), self.journaled.max(end));
     }
 
     /// Adds a new length of the file to the changes: the file is truncated, or extended with zeros.
     pub fn resize(&mut self, size: u64) {
+        // The last page stays dirty, and gets a block, even if all that was written to it is cut off.
+        let rest_of_page = size..size.next_multiple_of(PAGE);
+        if size > self.valid_until && self.written.iter().any(|(offset, _)| rest_of_page.contains(&offset)) {
+            let mut last = [0];
+            self.written.overlay(size - 1, &mut last);
+            self.written.put(size - 1, &last);
+        }
+
         self.written.cut(size);
         self.is_truncated |= size < self.valid_until;
         self.valid_until = self.valid_until.min(size);
-        (self.size, self.journaled) = (size, size);
+        (self.size, self.journaled, self.filled) = (size, size, 0);
     }
 
     /// Returns how many bytes were written and not synced.
@@ -114,6 +131,9 @@ impl Unsynced {
     /// If the synced file cannot be written.
     pub fn commit_length(&mut self, synced: &File) -> io::Result<()> {
         self.truncate(synced)?;
+        if self.filled > self.journaled && !kernel::has_hole(synced, self.valid_until - 1, self.valid_until) {
+            self.journaled = self.filled;
+        }
         if self.journaled != self.valid_until && synced.metadata()?.len() != self.journaled {
             synced.set_len(self.journaled)?;
         }

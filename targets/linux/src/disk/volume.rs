@@ -385,10 +385,10 @@ impl Volume {
                 let zeros = vec![0; PIECE.min(end - offset) as usize];
                 state.write(number, offset, zeros, Event::WrittenDirectly, false)?;
             }
-            if extends && range.end > size {
-                state.submit(number, Effect::Resize(range.end))?;
-                state.record(number, Event::Allocated);
+            if extends {
+                state.submit(number, Effect::Allocate(range.end))?;
             }
+            state.record(number, Event::Allocated);
             Ok(())
         })
     }

@@ -118,7 +118,9 @@ impl Mirror {
         Ok(())
     }
 
+    /// Makes everything durable, and follows this model from now on.
     pub fn set_model(&mut self, model: DiskModel) -> io::Result<()> {
+        self.mapped.keys().try_for_each(|number| self.collect(*number))?;
         self.volume.set_model(model)
     }
 

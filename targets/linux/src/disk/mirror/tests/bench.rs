@@ -38,7 +38,12 @@ impl Operation {
             Operation::Make(name, kind) => kernel::make_node(&top.join(name), kind, 0),
             Operation::Write(name, offset, text, times) => {
                 let file = open(name)?;
-                file.write_all_at(text.repeat(times).as_bytes(), offset.unwrap_or(file.metadata()?.len()))
+                let (start, data) = (offset.unwrap_or(file.metadata()?.len()), text.repeat(times));
+                // Page by page, because newer kernels would choose larger units by the free memory.
+                let (head, tail) = data.as_bytes().split_at(data.len().min(4096 - start as usize % 4096));
+                let mut pages = tail.chunks(4096).zip((start + head.len() as u64..).step_by(4096));
+                file.write_all_at(head, start)?;
+                pages.try_for_each(|(page, offset)| file.write_all_at(page, offset))
             }
             Operation::Truncate(name, length) => open(name)?.set_len(length),
             Operation::Allocate(name, end) => {

@@ -1,6 +1,7 @@
 //! Tests of what the disk of the simulator keeps in a power cut.
 
 mod bench;
+mod differential;
 
 use crate::disk::durability::DiskModel::{Ext4, Posix};
 use crate::disk::kernel;
@@ -139,4 +140,15 @@ fn files_of_every_type_vanish_and_return() {
         let kind_of = |name| Some(bench.data.join(name).symlink_metadata().ok()?.mode() & libc::S_IFMT);
         assert_eq!(["old", "new"].map(kind_of), [Some(kind), None]);
     }
+}
+
+#[test]
+fn a_power_cut_names_the_lost_files_that_have_not_changed_since_the_first_start() {
+    let mut bench = Bench::new(Ext4, &FILES);
+    bench.run(&[append("a", "identity"), Make("empty", S_IFREG), Make("log", S_IFREG)]);
+    bench.mirror.set_time(Duration::from_secs(2)).unwrap();
+    bench.run(&[append("log", "entry"), Remove("b")]);
+
+    let cut = bench.mirror.cut_power(None).unwrap().after_first_start(Duration::from_secs(1));
+    assert_eq!(cut.of_first_start, ["a", "empty"]);
 }
