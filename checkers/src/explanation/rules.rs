@@ -177,6 +177,10 @@ const RULES: &[(&str, &str)] = &[
     ("forgotten prepare", "A participant must never lose its vote."),
     ("duplicate effect", "A transaction must take effect only once."),
     // Nodes.
+    (
+        "unexpected exit after unsynced first start",
+        "A node must sync the files of its first start that it needs to start again.",
+    ),
     ("unexpected exit", "A node must not exit unless a fault stops it."),
     ("forbidden line", "No line in the logs of the nodes may match the forbidden pattern."),
     // Messages of a log.

@@ -9,6 +9,7 @@
 //! decides which. If an earlier fault may or may not be the cause, the verdict is unknown.
 
 mod causes;
+mod losses;
 
 use crate::checker::SelectiveChecker;
 use crate::faults::ExitCause;
@@ -58,6 +59,26 @@ fn valid_summary(rejected: &BTreeMap<NodeId, &str>) -> String {
     summary
 }
 
+/// Describes an exit that no fault excuses, with the power cut before it.
+fn anomaly(exit: &Exit<'_>, injections: &Injections<'_>, history: &History) -> Anomaly {
+    let Exit { index, time, node, how } = exit;
+    let mut explanation = format!("{node} exited at {time}, and no fault had stopped it: {how}.");
+    let Some((losses, has_recovered)) = injections.power_cut_before(exit) else {
+        return Anomaly::new("unexpected exit", None, explanation, [*index]);
+    };
+
+    let (cut, files) =
+        (history.entries()[losses.requested_at].time, losses.files.unwrap_or("nothing was lost"));
+    let _ = write!(explanation, " It had a power cut at {cut}: {files}.");
+    let name = if losses.include_first_start() && !has_recovered {
+        explanation.push_str(" With `--first-start synced`, the files of the first start survive.");
+        "unexpected exit after unsynced first start"
+    } else {
+        "unexpected exit"
+    };
+    Anomaly::new(name, None, explanation, [*index])
+}
+
 impl Checker for UnexpectedExits {
     fn name(&self) -> &'static str {
         "deaths"
@@ -88,10 +109,7 @@ impl Checker for UnexpectedExits {
             }
         }
 
-        let anomaly = |Exit { index, time, node, how }: &Exit<'_>| {
-            let explanation = format!("{node} exited at {time}, and no fault had stopped it: {how}.");
-            Anomaly::new("unexpected exit", None, explanation, [*index])
-        };
+        let anomaly = |exit| anomaly(exit, &injections, history);
         let report = match (own.first(), other.first()) {
             (Some(first), _) => {
                 let summary = format!("{} exited unexpectedly: {}", first.node, first.how);

@@ -4,7 +4,8 @@ use super::args::{MergeArgs, MoreSweepArgs, SweepArgs};
 use super::consent::User;
 use super::exit::Exit;
 use super::syntax::CommandLine;
-use super::terminal::{self, Terminal, github, signals};
+use super::terminal::sweep_progress::SweepProgress;
+use super::terminal::{self, github, signals};
 use crate::explore::sweep::kubernetes::{JobOptions, Submission};
 use crate::explore::sweep::merge::Merged;
 use crate::explore::sweep::plan::{self, PlanOptions, SweepPlan};
@@ -100,15 +101,16 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
         counted(sweep.tests_left(), "test", "tests")
     ));
 
+    let progress = SweepProgress::new();
     let Findings { results, left, failure, conclusion } = match submission {
-        Some(submission) => submission.run(sweep, options.limits, &stop, &Terminal)?,
-        None => sweep.run(options.limits, &stop, &Terminal)?,
+        Some(submission) => submission.run(sweep, options.limits, &stop, &progress)?,
+        None => sweep.run(options.limits, &stop, &progress)?,
     };
 
     // `--trust` covers the plan, but not the runs that came with it.
     let open = |run: &Path| RecordedRun::open(run, &CommandLine, &User { trusted: false });
     let smallest = match options.shrinks && failure.is_none() {
-        true => sweep.shrink(&results, open, &stop, &Terminal),
+        true => sweep.shrink(&results, open, &stop, &progress),
         false => Smallest::default(),
     };
 

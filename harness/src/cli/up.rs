@@ -87,7 +87,8 @@ fn exit_of_command(session: &Session) -> Exit {
 fn prepare(args: TestArgs) -> Result<(PreparedTest, Option<String>), HarnessError> {
     let (spec, why) = test::spec_of(args)?;
     let refused = |why| Err(HarnessError::new("give faults by hand", why));
-    if spec.faults != Faults::Default || spec.swarm || spec.disk_model.is_some() {
+    if spec.faults != Faults::Default || spec.swarm || spec.disk_model.is_some() || spec.first_start.is_some()
+    {
         return refused("`up` takes its faults from `tribunal fault`; for planned ones, use `tribunal test`");
     }
     if spec.on.is_deterministic()

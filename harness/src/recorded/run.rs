@@ -14,6 +14,7 @@ use crate::store::{files, seal};
 use cluster::HarnessError;
 use history::{FaultKind, History};
 use linux::disk::internal::DiskModel;
+use live::internal::FirstStart;
 use serde_json::Value;
 use std::path::Path;
 use tempfile::TempDir;
@@ -112,6 +113,10 @@ impl RecordedRun {
             test.nemesis.contains(&FaultKind::Crash) && spec.on.properties().disks != Disks::Simulated;
         if test.disk_model.is_none() && cuts_real_disks {
             spec.disk_model.get_or_insert(DiskModel::Posix);
+        }
+        // Newer runs of servers have their choice among their options.
+        if test.nemesis.contains(&FaultKind::Crash) && (cuts_real_disks || test.simulated_servers) {
+            spec.first_start.get_or_insert(FirstStart::Untracked);
         }
 
         if test.simulated_servers && spec.on.name() == test.target {

@@ -16,7 +16,7 @@ use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults};
 use crate::spec::rules::{Check, Method, Rules};
-use crate::spec::{Faults, Operations, TestSpec, passwords, programs, scenario, setup, swarm};
+use crate::spec::{Faults, Operations, TestSpec, first_start, passwords, programs, scenario, setup, swarm};
 use crate::store::observations::{Observations, Observer};
 use crate::store::run_directory::{ApplicationFacts, RunDirectory};
 use checkers::coverage::{ended_early, withhold};
@@ -24,7 +24,7 @@ use checkers::{Budget, Report, Verdict};
 use cluster::internal::FaultSupport;
 use cluster::{Cluster, HarnessError};
 use history::internal::Kind;
-use history::{History, Rng, Time};
+use history::{FaultKind, History, Rng, Time};
 use protocols::Bug;
 use std::io::{self, Write};
 use std::path::Path;
@@ -170,6 +170,7 @@ impl Assembly {
 
         test.spec = TestSpec { seed: Some(seed), nodes: Some(nodes), ..spec };
         test.spec.processors = test.spec.processors.or(test.spec.drawn_processors());
+        test.spec.first_start = first_start::choose(&test.spec, &system, &requested, &rng)?;
         Ok(Assembly {
             test,
             given,
@@ -206,7 +207,8 @@ impl Assembly {
 
     /// Returns the description that repeats the run: also its faults are no longer left to the seed.
     pub fn reproducible(&self, faults: &PlannedFaults) -> TestSpec {
-        let spec = self.test.spec.clone();
+        let mut spec = self.test.spec.clone();
+        spec.first_start.take_if(|_| !faults.kinds.contains(&FaultKind::Crash.into()));
         let nemesis_interval = Some(faults.interval).filter(|_| !spec.faults.is_plan());
         match spec.faults.is_written() {
             true => TestSpec { nemesis_interval, ..spec },

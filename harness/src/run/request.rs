@@ -38,6 +38,7 @@ impl Assembly {
             rng: Rng::new(self.seed).split("cluster"),
             lossy_disks: self.requested.get_lossy_disks(spec),
             disk_model: spec.disk_model,
+            first_start: spec.first_start.unwrap_or_default(),
             clock_faults: self.requested.may_change_clocks(spec),
             thread_delays: spec.delay_threads.then_some(spec.time_limit),
             simulator: self.test.protocol.map(|(_, simulator)| simulator),

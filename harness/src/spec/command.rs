@@ -40,6 +40,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         nemesis_interval,
         disk_model,
         processors,
+        first_start,
         timeout,
         late_answers,
         seed,
@@ -52,8 +53,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         keep_data,
     } = args;
     let mut words = Words(vec!["test".to_owned(), system.clone()]);
-    set.iter().for_each(|option| words.if_some("--set", Some(&option.0)));
-    client_option.iter().for_each(|option| words.if_some("--client-option", Some(&option.0)));
+    words.settings([("--set", set), ("--client-option", client_option)]);
     words.unless("--on", on.name(), Target::Auto.name());
     words.if_some("--seed", *seed);
     words.texts([("--workload", workload), ("--expect", expect)]);
@@ -72,6 +72,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.files(faults, operations.as_ref());
     words.if_some("--nemesis", faults.list());
     words.if_some("--disk-model", *disk_model);
+    words.if_some("--first-start", *first_start);
     words.if_some("--bug", bug.as_deref());
     words.flags([("--retry", *retry), ("--swarm", *swarm), ("--allow-missing", *allow_missing)]);
 
@@ -83,9 +84,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     words.branches(branch);
     words.if_some("--processors", processors.filter(|count| Some(*count) != args.drawn_processors()));
     words.flag("--delay-threads", *delay_threads);
-    words.unless("--store", store.display().to_string(), "store".to_owned());
-    words.span("--time-budget", Some(*time_budget), Some(60_000));
-    words.ending_with(command)
+    words.with_results(store, *time_budget).ending_with(command)
 }
 
 /// Returns the default of an option, in milliseconds, with which it can be left out; `None` if a swarm or a scenario
@@ -123,6 +122,18 @@ impl Words {
     fn pace(&mut self, rate: f64, time_limit: Duration, chosen: ChosenDefaults) {
         self.if_some("--rate", (chosen.rate || rate != DEFAULT_RATE).then_some(rate));
         self.span("--time-limit", Some(time_limit), usual(DEFAULT_TIME_LIMIT.as_millis(), chosen.time_limit));
+    }
+
+    fn settings(&mut self, options: [(&str, &[super::Setting]); 2]) {
+        for (name, settings) in options {
+            settings.iter().for_each(|setting| self.if_some(name, Some(&setting.0)));
+        }
+    }
+
+    fn with_results(mut self, store: &std::path::Path, time_budget: Duration) -> Words {
+        self.unless("--store", store.display().to_string(), "store".to_owned());
+        self.span("--time-budget", Some(time_budget), Some(60_000));
+        self
     }
 
     fn flags<const N: usize>(&mut self, flags: [(&str, bool); N]) {
@@ -174,7 +185,7 @@ mod tests {
         "raft --on docker --compose compose.yaml",
         "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
         "etcd --on kubernetes --namespace a --selector app=etcd",
-        "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix",
+        "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix --first-start synced --processors 3",
         "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \
          --ops-per-key 50 --txn-length 2-3 --lease 2s --retry --nodes 3 --concurrency 3n --rate 0.5 \
          --time-limit 90s --nemesis-interval 1500ms --timeout 2s --late-answers 5s --nemesis partition:ring,kill@new-leader \

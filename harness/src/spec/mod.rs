@@ -3,6 +3,7 @@
 pub(crate) mod command;
 pub(crate) mod compose;
 pub(crate) mod faults;
+pub(crate) mod first_start;
 pub(crate) mod guarantees;
 mod input;
 pub(crate) mod manifests;
@@ -36,6 +37,7 @@ use crate::backends::Disks;
 use cluster::HarnessError;
 use history::Rng;
 use linux::disk::internal::DiskModel;
+use live::internal::FirstStart;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -125,6 +127,10 @@ pub struct TestSpec {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processors: Option<u32>,
+    /// Whether the disks of servers are synced when the cluster is ready; `None` lets the seed choose.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_start: Option<FirstStart>,
     /// Whether single threads of the nodes are delayed at random moments.
     pub delay_threads: bool,
     /// Whether the test continues without requested faults that the target cannot inject.
@@ -195,6 +201,7 @@ impl TestSpec {
             nemesis_interval: None,
             disk_model: None,
             processors: None,
+            first_start: None,
             delay_threads: false,
             allow_missing: false,
             no_heal: false,

@@ -378,3 +378,15 @@ fn a_comparison_leaves_the_links_to_the_latest_run() {
     assert_eq!(compared.code, Some(0), "{}", compared.transcript());
     assert_eq!(latest(), before);
 }
+
+#[test]
+fn a_sweep_prints_its_progress_into_a_file() {
+    let store = TempDir::new().unwrap();
+    let log = store.path().join("log");
+    let mut command =
+        tribunal(&["sweep", "raft", "--seeds", "2", "--", "--time-limit=1s", "--nemesis=none"], store.path());
+    command.stderr(fs::File::create(&log).unwrap()).output().unwrap();
+
+    let printed = fs::read_to_string(log).unwrap();
+    assert!(printed.starts_with("progress: 1 of 2 tests, 0 invalid, "), "{printed}");
+}

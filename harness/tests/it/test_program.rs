@@ -65,9 +65,14 @@ pub struct ProgramResult {
 }
 
 impl ProgramResult {
-    /// Converts the output of a process.
+    /// Converts the output of a process, without the progress of a sweep, which depends on the speed of the machine.
     pub fn of(output: Output) -> ProgramResult {
-        let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
+        let text = |bytes: Vec<u8>| {
+            String::from_utf8_lossy(&bytes)
+                .split_inclusive('\n')
+                .filter(|line| !line.starts_with("progress: "))
+                .collect()
+        };
         ProgramResult { code: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
     }
 

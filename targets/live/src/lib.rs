@@ -87,3 +87,9 @@ pub type DockerCluster = LiveCluster<DockerPlatform>;
 /// The cluster of `--on ssh`: one node on each of several hosts that are reached over SSH.
 #[cfg(feature = "ssh")]
 pub type SshCluster = LiveCluster<SshPlatform>;
+
+/// What only the other crates of Tribunal use.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::faults::first_start::FirstStart;
+}

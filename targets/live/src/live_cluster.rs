@@ -2,6 +2,7 @@
 
 use crate::cluster_state::ClusterState;
 use crate::earlier_runs;
+use crate::faults::first_start::FirstStart;
 use crate::faults::resource_limits;
 use crate::faults::thread_delays::ThreadDelays;
 use crate::faults::{self, Injector};
@@ -52,6 +53,7 @@ pub struct LiveCluster<G> {
     clock: Instant,
     lossy_disks: bool,
     disk_model: DiskModel,
+    first_start: FirstStart,
     records_messages: bool,
     measures_resources: bool,
     checks_faults: bool,
@@ -109,6 +111,7 @@ impl<G> LiveCluster<G> {
             clock,
             lossy_disks: false,
             disk_model: DiskModel::default(),
+            first_start: FirstStart::default(),
             records_messages: false,
             measures_resources: false,
             checks_faults: true,
@@ -133,6 +136,14 @@ impl<G> LiveCluster<G> {
     #[must_use]
     pub fn with_disk_model(mut self, model: DiskModel) -> LiveCluster<G> {
         self.disk_model = model;
+        self
+    }
+
+    /// Selects whether lossy disks are synced when the cluster is ready.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_first_start(mut self, first_start: FirstStart) -> LiveCluster<G> {
+        self.first_start = first_start;
         self
     }
 
@@ -235,7 +246,8 @@ impl<G: Platform> LiveCluster<G> {
     fn start_nodes(&mut self, rng: &Rng) -> Result<(), HarnessError> {
         // A platform without lossy disks reports crash and disk faults as unavailable.
         let has_lossy_disks = self.lossy_disks && self.platform.check_fault(FaultKind::Disk).is_ok();
-        let (disk_model, thread_delays) = (self.disk_model, self.thread_delays);
+        let (disk_model, first_start, thread_delays) =
+            (self.disk_model, self.first_start, self.thread_delays);
         let (first_read, clients) = (self.first_read.take(), self.clients);
         let running = self.running("start the cluster")?;
         let (cluster, injector) = (Arc::clone(&running.cluster), &running.injector);
@@ -255,6 +267,7 @@ impl<G: Platform> LiveCluster<G> {
         let started = started.unwrap_or_else(|why| Err(HarnessError::new("start the cluster", why)));
         // If a disk has failed, that is why the nodes did not start.
         started.map_err(|error| injector.lossy_disks.check().unwrap_or(error))?;
+        injector.lossy_disks.end_first_start(first_start, disk_model)?;
 
         if let Some((simulation, time)) = running.cluster.hosts.simulation().zip(thread_delays) {
             return simulation

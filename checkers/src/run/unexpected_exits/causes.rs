@@ -7,6 +7,7 @@
 //! * Damage stays in the files, unless its repair restores them. It explains that a node does not start, and an exit that names it.
 //! * A memory limit explains a SIGKILL, with which the kernel enforces it, and nothing else.
 
+use super::losses::Losses;
 use crate::faults::{ExitCause, FaultSpan, expected_exits, fault_requests};
 use history::internal::Kind;
 use history::{Event, Fault, FaultKind, History, NodeId, Pressure, Time};
@@ -105,6 +106,37 @@ impl<'h> Injections<'h> {
         let explanations =
             [self.by_disk(exit, &process), self.by_damage(exit, &process), self.by_limit(exit)];
         explanations.into_iter().flatten().min_by_key(|it| matches!(it, Explanation::Perhaps(_)))
+    }
+
+    /// Returns what a power cut before an exit has taken from its node, and whether the node has run well since. Of several,
+    /// it is the first with losses from which the node has not recovered, or else the last.
+    pub fn power_cut_before(&self, exit: &Exit<'_>) -> Option<(Losses<'h>, bool)> {
+        let reported = self.before(exit).iter().filter(|request| is_reported_before(request, exit.index));
+        let mut cuts = reported.filter_map(|request| Losses::of(request, exit.node));
+        let last = cuts.next_back()?;
+
+        let recovery = self.last_recovery(exit);
+        let has_recovered = |cut: &Losses<'h>| Some(cut.requested_at) < recovery;
+        let cut = cuts.find(|cut| cut.files.is_some() && !has_recovered(cut)).unwrap_or(last);
+        Some((cut, has_recovered(&cut)))
+    }
+
+    /// Returns the last request before an exit that has started its node for longer than a moment.
+    fn last_recovery(&self, exit: &Exit<'_>) -> Option<usize> {
+        let starts = |fault: &Fault| match fault {
+            Fault::Start { nodes } => nodes.contains(&exit.node),
+            _ => matches!(Kind::repaired_by(fault), Some(Kind::Basic(FaultKind::Crash | FaultKind::Kill))),
+        };
+        let has_lasted = |start: &FaultSpan<'h>| {
+            let kills =
+                self.before(exit).iter().filter(|it| stops(it.fault, exit.node)).map(|it| it.requested_at);
+            let exits = self.exits.iter().filter(|(_, node)| *node == exit.node).map(|(at, _)| *at);
+            let end = kills.chain(exits).filter(|at| *at > start.requested_at).min().unwrap_or(exit.index);
+            self.history.entries()[end].time > self.reaction_end(exit, self.reported(start))
+        };
+        let start =
+            self.before(exit).iter().rfind(|it| it.is_installed() && starts(it.fault) && has_lasted(it))?;
+        Some(start.requested_at)
     }
 
     fn by_disk(&self, exit: &Exit<'_>, process: &Process) -> Option<Explanation> {
@@ -425,6 +457,31 @@ mod tests {
             // The node is down during this fault, so its next process has seen no errors of the disk.
             let later = killed.clone().inject(&fault).inject(&errors().repair()).inject(&kill.repair());
             assert_eq!(later.after(1, ABORT), Invalid, "{fault}");
+        }
+    }
+
+    #[test]
+    fn an_exit_names_the_power_cut_before_it_and_is_of_its_own_kind_if_that_took_the_first_start() {
+        const IDENTITY: &str = ", data lost in id, unsynced since the first start: id";
+        let crash = Fault::Crash { nodes: vec![NodeId(11), NodeId(1)], unsynced: None };
+        let cut = |run: Run, files: &str| {
+            let part =
+                |node, files| format!("{node}: process 7 was killed; 1 file lost (disk model ext4{files})");
+            let evidence = Evidence([part("n11", IDENTITY), part("n1", files)].join("; "));
+            run.request(&crash).report(&crash, Injection::Installed(evidence)).inject(&crash.repair())
+        };
+
+        for (run, is_own_kind, words) in [
+            (cut(Run::new(), IDENTITY), true, "data lost in id"),
+            (cut(cut(Run::new(), IDENTITY), ""), true, "data lost in id"),
+            (cut(Run::new(), IDENTITY).wait(9), false, "data lost in id"),
+            (cut(cut(Run::new(), IDENTITY).wait(9), ", data lost in log"), false, ": data lost in log."),
+            (cut(Run::new(), ""), false, ": nothing was lost."),
+        ] {
+            let report = UnexpectedExits.check(&run.exit(ABORT).0, &Budget::default());
+            let anomaly = &report.anomalies[0];
+            assert_eq!(anomaly.name != "unexpected exit", is_own_kind, "{anomaly:?}");
+            assert!(anomaly.story.contains(words), "{anomaly:?}");
         }
     }
 

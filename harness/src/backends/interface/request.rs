@@ -6,6 +6,7 @@ use crate::backends::sim::Simulator;
 use cluster::Cluster;
 use history::{Call, CallKind, MessageKind, Rng};
 use linux::disk::internal::DiskModel;
+use live::internal::FirstStart;
 use protocols::{Bug, Timing};
 use sim::Conditions;
 use std::path::{Path, PathBuf};
@@ -46,6 +47,8 @@ pub struct Request<'r> {
     pub lossy_disks: bool,
     /// What these disks keep in a power cut; `None` for what the system's definition says.
     pub disk_model: Option<DiskModel>,
+    /// Whether they are synced when the cluster is ready.
+    pub first_start: FirstStart,
     /// Whether the clocks of nodes may be changed.
     pub clock_faults: bool,
     /// How long single threads of the nodes are delayed at random moments, from the start of the cluster on.
@@ -100,6 +103,7 @@ impl Request<'_> {
             rng: Rng::new(0),
             lossy_disks: false,
             disk_model: None,
+            first_start: FirstStart::default(),
             clock_faults: false,
             thread_delays: None,
             simulator: None,

@@ -38,7 +38,8 @@ pub fn cluster<G: Platform + 'static>(
     let cluster = create(system, request.nodes, home, request.rng.split("nodes").bits());
 
     let disk_model = request.disk_model.unwrap_or_else(|| request.system.application().disk_model);
-    let cluster = cluster.with_spares(request.spares).with_disk_model(disk_model);
+    let cluster =
+        cluster.with_spares(request.spares).with_disk_model(disk_model).with_first_start(request.first_start);
     let cluster = if request.lossy_disks { cluster.with_lossy_disks() } else { cluster };
     Ok(Box::new(match request.thread_delays {
         Some(time) => cluster.with_thread_delays(time),

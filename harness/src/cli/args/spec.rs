@@ -81,6 +81,7 @@ impl TestArgs {
             command,
             late_answers,
             disk_model,
+            first_start,
             dry_run: _,
             quiet: _,
             output: _,
@@ -95,7 +96,7 @@ impl TestArgs {
             faults: faults(plan, nemesis_file, nemesis),
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
-            time_budget, store, keep_data, command, late_answers, disk_model, processors, chosen_defaults,
+            time_budget, store, keep_data, command, late_answers, disk_model, processors, first_start, chosen_defaults,
         };
         spec
     }

@@ -7,6 +7,7 @@ use crate::spec::{Branch, ChosenDefaults, DEFAULT_TIME_LIMIT, passwords};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};
 use linux::disk::internal::DiskModel;
+use live::internal::FirstStart;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -187,6 +188,10 @@ pub struct TestArgs {
     /// What a disk keeps in a power cut: ext4, or posix for only what was synced [default: ext4, unless the definition chooses]
     #[arg(long, value_parser = str::parse::<DiskModel>, value_name = "MODEL", help_heading = "Faults", hide_short_help = true)]
     pub disk_model: Option<DiskModel>,
+    /// Sync the files of a server's first start, or leave them to power cuts: synced or unsynced [default: synced for four
+    /// of five seeds; unsynced with --plan]
+    #[arg(long, value_parser = str::parse::<FirstStart>, value_name = "STATE", help_heading = "Faults", hide_short_help = true)]
+    pub first_start: Option<FirstStart>,
 }
 
 impl TestArgs {

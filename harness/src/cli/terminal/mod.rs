@@ -4,6 +4,7 @@ pub mod escape;
 pub mod github;
 pub mod progress;
 pub mod signals;
+pub mod sweep_progress;
 
 use crate::cli::exit::Exit;
 use crate::explore::Listener;

@@ -5,7 +5,7 @@ use crate::backends::interface::Disks;
 use crate::spec::{Faults, Input, TestSpec, scenario, suggest};
 use cluster::HarnessError;
 use history::internal::{Kind, Trigger};
-use history::{MessageKind, Rng};
+use history::{FaultKind, MessageKind, Rng};
 use nemesis::internal::{FaultError, Need, NemesisFile, Plan, Request, Selection, describe};
 use std::path::Path;
 use systems::internal::SystemSpec;
@@ -81,6 +81,19 @@ impl RequestedFaults {
             RequestedFaults::Plan(plan) => {
                 plan.0.iter().any(|step| describe(&step.action.kind()).needs.contains(&need))
             }
+        }
+    }
+
+    /// Returns whether one of the faults may be a power cut.
+    pub fn may_cut_power(&self) -> bool {
+        let crash = Kind::from(FaultKind::Crash);
+        let selects = |selection: &Selection| {
+            *selection == Selection::All || selection.or_all(&[]).iter().any(|it| it.intent.kind == crash)
+        };
+        match self {
+            RequestedFaults::Default | RequestedFaults::Tolerated => self.needs(Need::LossyDisks),
+            RequestedFaults::Listed(file) => selects(&file.list.faults) || selects(&file.list.last),
+            RequestedFaults::Plan(plan) => plan.0.iter().any(|step| step.action.kind() == crash),
         }
     }
 

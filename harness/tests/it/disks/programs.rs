@@ -87,6 +87,7 @@ fn a_power_cut_keeps_what_ext4_keeps_and_names_the_files_that_lost_data() {
         history.contains("disk model ext4, data lost in forgotten") && !history.contains("syncfs"),
         "{history}"
     );
+    assert!(history.contains("unsynced since the first start: forgotten"), "{history}");
 
     let synced =
         project("", &format!("write('synced', 'text'); subprocess.run(['sync']); {REPLACE}"), POWER_CUT);
@@ -149,4 +150,35 @@ fn a_full_store_below_a_lossy_disk_is_an_error_of_the_harness() {
     let text = ended.transcript();
     assert!(text.contains("cannot simulate the disk of n1: No space left"), "{text}");
     assert!(ended.code > Some(1) && !text.contains("INVALID"), "{text}");
+}
+
+#[test]
+#[ignore = "real: needs root, FUSE, ptrace and Python"]
+fn the_loss_of_the_first_start_is_an_anomaly_of_its_own_unless_that_is_synced() {
+    const OWN_KIND: &str = "unexpected exit after unsynced first start";
+    let work = "write('id', '7'); write('../needs-id', '')";
+    let node = NODE
+        .replace("write(\"work.py\", \"\")\n", "")
+        .replace("exec(work)", "int(open('id').read()) if os.path.exists('../needs-id') else exec(work)");
+    let project = project("", work, &format!(r#"{POWER_CUT}, ["1.2s", "repair:crash"]"#));
+    project.write("node.py", &node);
+    let verdict_of = |line: &str| {
+        assert!(history_of(&project, line).contains("(disk model ext4"), "{line}");
+        fs::read_to_string(project.path("store/latest/verdict.json")).expect("it has a verdict")
+    };
+
+    let simulated = TEST.replace("netns", "sim");
+    for test in [TEST, &simulated] {
+        assert!(verdict_of(&format!("{test} --first-start synced")).contains("no unexpected exits"));
+    }
+    assert!(verdict_of("replay store/latest").contains("no unexpected exits"));
+    let verdict = verdict_of(&simulated);
+    assert!(verdict.contains(OWN_KIND) && verdict.contains("since the first start: id"), "{verdict}");
+
+    // A run from before there was a choice.
+    let mut test = json_file(&project.path("store/latest/test.json"));
+    test["again"].as_array_mut().unwrap().retain(|word| word != "--first-start" && word != "unsynced");
+    project.write("store/latest/test.json", &test.to_string());
+    let verdict = verdict_of("replay store/latest --trust");
+    assert!(verdict.contains("data lost in id") && !verdict.contains(OWN_KIND), "{verdict}");
 }

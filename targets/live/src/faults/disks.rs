@@ -3,6 +3,7 @@
 //! Power cuts and disk faults need lossy disks, which must be mounted before the nodes start. Other runs have none,
 //! because every request to such a disk goes through this program.
 
+use super::first_start::FirstStart;
 use super::{Injector, PendingResult, Watched, at_once, conclusion, notes, processes};
 use crate::control::node_control::NodeControl;
 use crate::node::{EXIT_TIMEOUT, was_killed};
@@ -15,7 +16,7 @@ use linux::disk::{DiskCounters, DiskFaults};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::spawn_blocking;
 
 /// The lossy disks of the nodes: file systems over the data directories that lose unsynced data on a power cut and can
@@ -38,6 +39,8 @@ struct Mounted {
     failure: Option<HarnessError>,
     /// Whether a node has lost data that it may have synced unnoticed.
     may_have_missed_syncs: bool,
+    /// When the first start has ended, if power cuts are to name its files.
+    started: Option<Instant>,
 }
 
 impl LossyDisks {
@@ -52,6 +55,7 @@ impl LossyDisks {
                 rng,
                 failure: None,
                 may_have_missed_syncs: false,
+                started: None,
             }),
         }
     }
@@ -69,7 +73,7 @@ impl LossyDisks {
         Ok(())
     }
 
-    /// Lets all lossy disks follow this model.
+    /// Makes everything on all lossy disks durable, and lets them follow this model.
     ///
     /// # Errors
     /// If one does not accept it.
@@ -79,6 +83,19 @@ impl LossyDisks {
             let set = self.request(node, DiskRequest::SetModel(model));
             set.map(drop).map_err(|why| HarnessError::new(format!("give {node} the disk model {model}"), why))
         })
+    }
+
+    /// Records that the cluster has become ready, with disks that follow this model.
+    ///
+    /// # Errors
+    /// If a disk cannot be synced.
+    pub fn end_first_start(&self, first_start: FirstStart, model: DiskModel) -> Result<(), HarnessError> {
+        match first_start {
+            FirstStart::Synced => self.set_model(model).map_err(|error| self.check().unwrap_or(error))?,
+            FirstStart::Unsynced => self.mounted().started = Some(Instant::now()),
+            FirstStart::Untracked => {}
+        }
+        Ok(())
     }
 
     fn request(&self, node: NodeId, request: DiskRequest) -> Result<DiskAnswer, String> {
@@ -127,6 +144,7 @@ impl LossyDisks {
     ) -> Result<Evidence, String> {
         let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
         let (torn, how) = (tear.is_some(), if tear.is_some() { "torn: " } else { "" });
+        let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
 
         // After a failure the run must end, before the node starts with what is left.
         let answer = self.request(node, DiskRequest::CutPower(tear)).inspect_err(|_| drop(self.check()))?;
@@ -137,6 +155,7 @@ impl LossyDisks {
                 .map(|lost| fact!("power-cut", "{how}{losses}", torn, losses = lost));
         };
 
+        let cut = cut.after_first_start(since_start);
         let seen = cut.evidence(torn);
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {

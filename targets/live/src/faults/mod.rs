@@ -10,6 +10,7 @@ mod connections;
 mod crash_points;
 mod data_corruption;
 pub(crate) mod disks;
+pub mod first_start;
 mod injector;
 mod lasting;
 mod links;

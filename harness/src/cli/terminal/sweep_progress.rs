@@ -1,0 +1,58 @@
+//! The progress of a sweep, which often runs for hours with its output in a file.
+
+use super::{Terminal, continue_warning};
+use crate::explore::Listener;
+use cluster::HarnessError;
+use std::fs::File;
+use std::io::{IsTerminal, stderr};
+use std::os::fd::AsFd;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The pause after a line grows from the first of these to the second.
+const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// How long a pipe gets no line, because a program that captures a short sweep wants only its warnings.
+const QUIET_PIPE: Duration = Duration::from_secs(30);
+
+/// Like [`Terminal`], but without a terminal it prints some of the progress as lines of their own.
+pub struct SweepProgress {
+    begun: Instant,
+    /// How long after the beginning the first line of each stage may be printed.
+    first: Duration,
+    /// The same for the next line.
+    next: Mutex<Duration>,
+}
+
+impl SweepProgress {
+    pub fn new() -> SweepProgress {
+        let output = stderr().as_fd().try_clone_to_owned().and_then(|output| File::from(output).metadata());
+        let first = if output.is_ok_and(|output| output.is_file()) { Duration::ZERO } else { QUIET_PIPE };
+        SweepProgress { begun: Instant::now(), first, next: Mutex::new(first) }
+    }
+}
+
+impl Listener for SweepProgress {
+    fn status(&self, line: &str) {
+        if stderr().is_terminal() {
+            return Terminal.status(line);
+        }
+
+        let (now, mut next) =
+            (self.begun.elapsed(), self.next.lock().unwrap_or_else(PoisonError::into_inner));
+        if line.is_empty() {
+            *next = self.first;
+        } else if now >= *next {
+            *next = now + (now / 5).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            continue_warning(&format!("progress: {line}"));
+        }
+    }
+
+    fn warning(&self, text: &str) {
+        Terminal.warning(text);
+    }
+
+    fn error(&self, error: &HarnessError) {
+        Terminal.error(error);
+    }
+}

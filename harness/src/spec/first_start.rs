@@ -1,0 +1,72 @@
+//! Decides whether a run begins with the files of the first start synced.
+
+use super::faults::RequestedFaults;
+use super::{TestSpec, programs};
+use cluster::HarnessError;
+use history::Rng;
+use live::internal::FirstStart;
+use systems::internal::SystemSpec;
+
+/// One in so many seeds leaves the first start unsynced.
+const ONE_IN: u64 = 5;
+
+/// Returns the choice for a test; `None` if it cuts the power of no server.
+///
+/// # Errors
+/// If the user has made a choice for a system that has none.
+pub fn choose(
+    spec: &TestSpec,
+    system: &SystemSpec,
+    faults: &RequestedFaults,
+    rng: &Rng,
+) -> Result<Option<FirstStart>, HarnessError> {
+    let is_server = matches!(system, SystemSpec::Defined(_)) && programs::definition(system).is_none();
+    if !is_server && spec.first_start.is_some_and(|given| given != FirstStart::Untracked) {
+        return Err(HarnessError::new("use --first-start", "it applies only to servers with a definition"));
+    }
+
+    // A plan means the same with every seed.
+    let is_unsynced = spec.faults.is_plan() || rng.split("first start").below(ONE_IN) == 0;
+    let drawn = if is_unsynced { FirstStart::Unsynced } else { FirstStart::Synced };
+    Ok((is_server && faults.may_cut_power()).then_some(spec.first_start.unwrap_or(drawn)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::spec_of_words;
+    use crate::spec::{Faults, Input, setup};
+    use FirstStart::{Synced, Unsynced};
+
+    fn spec(line: &str) -> TestSpec {
+        spec_of_words(&Vec::from_iter(line.split(' ')))
+    }
+
+    /// Returns for how many of 100 seeds the first start is synced, and for how many unsynced.
+    fn counts(spec: &TestSpec) -> Result<[usize; 2], HarnessError> {
+        let system = setup::system(spec)?;
+        let faults = RequestedFaults::parse(spec, &system, 3, &Rng::new(0))?;
+        let choices: Vec<_> = (1..=100)
+            .map(|seed| choose(spec, &system, &faults, &Rng::new(seed)))
+            .collect::<Result<_, _>>()?;
+        Ok([Synced, Unsynced].map(|wanted| choices.iter().filter(|it| **it == Some(wanted)).count()))
+    }
+
+    #[test]
+    fn most_seeds_sync_the_first_start_unless_the_user_decides() {
+        for line in ["etcd --nemesis crash", "etcd --nemesis all"] {
+            assert!(matches!(counts(&spec(line)), Ok([70..=90, 10..=30])), "{line}");
+        }
+        assert_eq!(counts(&spec("etcd --nemesis crash --first-start synced")).unwrap(), [100, 0]);
+
+        let plan = Input::Text { file: "plan.json".into(), text: r#"[["1s", "crash:n1"]]"#.to_owned() };
+        assert_eq!(counts(&TestSpec { faults: Faults::Plan(plan), ..spec("etcd") }).unwrap(), [0, 100]);
+    }
+
+    #[test]
+    fn only_power_cuts_of_servers_have_the_choice() {
+        assert_eq!(counts(&spec("etcd --nemesis kill,disk")).unwrap(), [0, 0]);
+        assert_eq!(counts(&spec("raft --nemesis crash")).unwrap(), [0, 0]);
+        assert!(counts(&spec("raft --nemesis crash --first-start synced")).is_err());
+    }
+}
