@@ -14,8 +14,9 @@ import time
 import traceback
 
 PROGRAMS = {}
+IS_SIMULATED = "TRIBUNAL_SIMULATED" in os.environ
 # A program that hangs is killed after so many seconds, so that it does not hide the others. Only real time depends on the load.
-PATIENCE = 10 if "TRIBUNAL_SIMULATED" in os.environ else 200
+PATIENCE = 10 if IS_SIMULATED else 200
 
 
 def program(function):
