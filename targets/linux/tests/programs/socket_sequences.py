@@ -56,7 +56,7 @@ class Sequence:
         self.choose = self.random.choice
         self.type = self.choose([SOCK_STREAM, SOCK_STREAM, SOCK_DGRAM])
         self.families = self.choose([[AF_INET], [AF_INET], [AF_INET6], [AF_INET, AF_INET6]])
-        self.connected = set()
+        self.connected, self.sides = set(), {}
 
     def new(self):
         end = socket.socket(self.choose(self.families), self.type)
@@ -77,24 +77,35 @@ class Sequence:
         ports = [port for port in ports if port and (self.type == SOCK_DGRAM or port != end.getsockname()[1])]
         return self.choose(HOSTS[end.family]), self.choose([*ports * 4, FIRST_PORT - 1])
 
+    def keeps_side(self, end, side):
+        """Whether a TCP socket may listen after a connection, and the reverse, depends on the version of Linux."""
+        return self.sides.setdefault(end, side) == side or state(end) != CLOSED
+
     def create(self, _):
         return self.new().family.name
 
     def serve(self, _):
         end = self.new()
-        return end.family.name, self.option(end), self.bind(end), self.listen(end)
+        return end.fileno(), self.option(end), self.bind(end), self.listen(end)
 
     def dial(self, _):
-        return self.connect(self.new())
+        end = self.new()
+        return end.fileno(), self.connect(end)
 
     def bind(self, end):
         address = self.choose(HOSTS[end.family]), self.choose([0, self.port, self.port])
         return address, attempt(end.bind, address)
 
     def listen(self, end):
-        return attempt(end.listen, STEPS)
+        return self.keeps_side(end, "listens") and attempt(end.listen, STEPS)
 
     def connect(self, end):
+        if not self.keeps_side(end, "connects"):
+            return False
+        # Linux would keep a source address of the other family.
+        if (end.type, end.family) == (SOCK_DGRAM, AF_INET6):
+            self.dissolve(end)
+
         address = self.destination(end)
         result = attempt(end.connect, address)
         if result == "EINPROGRESS":
@@ -114,7 +125,8 @@ class Sequence:
         accepted.setblocking(False)
         self.sockets.append(accepted)
         self.connected.add(accepted)
-        return shown(peer)
+        self.sides[accepted] = "connects"
+        return accepted.fileno(), shown(peer)
 
     def send(self, end):
         data = self.random.randbytes(self.choose([0, 1, 3, 10]))
@@ -129,7 +141,11 @@ class Sequence:
     def shutdown(self, end):
         self.fresh_port()
         how = self.choose([socket.SHUT_RD, socket.SHUT_WR, socket.SHUT_WR, socket.SHUT_RDWR, 3])
-        return how, attempt(end.shutdown, how)
+        result = attempt(end.shutdown, how)
+        # Despite this error, Linux would apply the shutdown to the next connection of the socket.
+        if result == "ENOTCONN" and self.type == SOCK_STREAM:
+            self.close(end)
+        return how, result
 
     def close(self, end):
         self.fresh_port()
@@ -152,7 +168,9 @@ class Sequence:
         return end.getsockopt(SOL_SOCKET, socket.SO_ERROR)
 
     def poll(self, end):
-        # In a world, a TCP socket reports no POLLHUP before its connection.
+        # In a world, the error of a UDP socket makes it readable, and a TCP socket reports no POLLHUP before its connection.
+        if self.type == SOCK_DGRAM:
+            return sorted({name.replace("POLLERR", "POLLIN") for name in events(end)})
         return None if state(end) == CLOSED and end not in self.connected else events(end)
 
     def unread(self, end):

@@ -1,6 +1,7 @@
 """Small programs with sockets. Each must print the same on the kernel and in a world."""
 
 import asyncio
+import fcntl
 import hashlib
 import http.server
 import os
@@ -10,10 +11,11 @@ import socket
 import struct
 import termios
 import threading
+import time
 import urllib.request
-from socket import AF_INET, AF_INET6, IPPROTO_IPV6, IPPROTO_TCP, SOCK_DGRAM, SOL_SOCKET
+from socket import AF_INET, AF_INET6, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOCK_DGRAM, SOL_SOCKET
 
-from raw import call, packed, room, text, timeval, vector
+from raw import block, call, packed, room, seconds, take_signal, text, timeval, vector
 from runner import (
     attempt,
     events,
@@ -29,6 +31,8 @@ from runner import (
 
 LARGE = bytes(range(251)) * 40_000
 MSG_WAITFORONE = 0x10000
+IP_PKTINFO, IP_RECVTTL, SO_TIMESTAMP, SO_TIMESTAMPNS = 8, 12, 29, 35
+SIOCATMARK, SIOCGIFADDR, SIOCGIFNETMASK = 0x8905, 0x8915, 0x891B
 
 
 def unused_address():
@@ -583,9 +587,9 @@ def a_connection_takes_many_small_writes():
     print({attempt(a.send, b"seven b") for _ in range(1_500)}, a.close(), len(read_all(b)))
 
 
-def unread(end):
+def unread(end, request=termios.FIONREAD):
     count = room(4)
-    return call("ioctl", end.fileno(), termios.FIONREAD, count) or struct.unpack("i", count)[0]
+    return call("ioctl", end.fileno(), request, count) or struct.unpack("i", count)[0]
 
 
 @program
@@ -651,6 +655,160 @@ def one_blocking_call_sends_a_whole_file():
     threading.Thread(target=lambda: (print(os.sendfile(a.fileno(), file, 1, len(LARGE))), a.close())).start()
     settle()
     print(read_all(b) == LARGE[1:])
+
+
+@program
+def a_connection_holds_its_ports():
+    for end in pair():
+        for reuses in [0, 1]:
+            other = socket.socket()
+            other.setsockopt(SOL_SOCKET, socket.SO_REUSEADDR, reuses)
+            print(attempt(other.bind, end.getsockname()))
+
+
+@program
+def a_socket_that_does_not_wait_connects_again_after_a_refusal():
+    address, client = unused_address(), socket.socket()
+    client.settimeout(50)
+    print(attempt(client.connect, address))
+    with socket.create_server(address) as server:
+        print([attempt(client.connect, address) for _ in range(2)], client.send(b"x"), server.accept()[0].recv(1))
+    print(os.get_blocking(client.fileno()), client.get_inheritable())
+
+
+@program
+def a_connection_inherits_the_time_limit_of_its_listener():
+    server = listener()
+    server.setsockopt(SOL_SOCKET, socket.SO_RCVTIMEO, timeval(0.1))
+    with socket.create_connection(server.getsockname()):
+        select.select([server], [], [])
+        print(attempt(server.accept()[0].recv, 1))
+
+
+@program
+def a_read_waits_for_the_low_water_mark():
+    a, b = pair()
+    b.setsockopt(SOL_SOCKET, socket.SO_RCVLOWAT, 4)
+    a.send(b"ab")
+    wait_until(lambda: unread(b))
+    print(events(b), b.recv(1))
+    later(a.send, b"cdefgh")
+    print(b.recv(5), events(b))
+    later(lambda: (a.sendall(LARGE), a.close()))
+    print(read_all(b) == b"gh" + LARGE)
+
+
+@program
+def a_peek_waits_for_everything_and_bytes_are_discarded():
+    (a, b), buffer = pair(), bytearray(2)
+    a.send(b"ab")
+    later(a.send, b"cde")
+    print(b.recv(4, socket.MSG_PEEK | socket.MSG_WAITALL), b.recv_into(buffer, 2, socket.MSG_TRUNC), buffer, b.recv(9))
+
+
+@program
+def an_urgent_byte_is_read_apart_or_in_its_place():
+    block(signal.SIGURG)
+    for is_inline in [0, 1]:
+        a, b = pair()
+        b.setsockopt(SOL_SOCKET, socket.SO_OOBINLINE, is_inline)
+        fcntl.fcntl(b, fcntl.F_SETOWN, os.getpid())
+        print(attempt(b.recv, 1, socket.MSG_OOB))
+        later(a.send, b"ab!", socket.MSG_OOB)
+        print(take_signal(signal.SIGURG)[0], len(select.select([], [], [b])[2]), unread(b, SIOCATMARK))
+        print(b.recv(9), unread(b, SIOCATMARK), attempt(b.recv, 1, socket.MSG_OOB))
+        later(lambda a=a: (a.send(b"cd"), a.close()))
+        print(read_all(b))
+
+
+@program
+def small_buffers_stop_a_writer_early():
+    server = listener()
+    server.setsockopt(SOL_SOCKET, socket.SO_RCVBUF, 50_000)
+    a, b, sent = socket.create_connection(server.getsockname()), server.accept()[0], 0
+    a.setsockopt(SOL_SOCKET, socket.SO_SNDBUF, 50_000)
+    while select.select([], [a], [], 0.1)[1]:
+        sent += a.send(LARGE[sent:], socket.MSG_DONTWAIT)
+    print(sent < 1_000_000, 0 < unread(a, termios.TIOCOUTQ) < sent, unread(b, termios.TIOCOUTQ))
+    later(lambda: (a.sendall(LARGE[sent:]), a.shutdown(socket.SHUT_WR)))
+    print(read_all(b) == LARGE)
+
+
+@program
+def a_shutdown_ends_the_calls_that_wait():
+    (a, _b), (_, receiver, _) = pair(), datagrams()
+    for end in [a, receiver]:
+        later(attempt, end.shutdown, socket.SHUT_RD)
+        print(end.recvfrom(1))
+    later(a.shutdown, socket.SHUT_WR)
+    print(attempt(a.sendall, LARGE * 5))
+
+
+def number(value):
+    return struct.pack("i", value)
+
+
+@program
+def datagrams_have_control_messages():
+    sender, receiver, address = datagrams()
+    for name in [IP_PKTINFO, IP_RECVTTL, socket.IP_RECVTOS]:
+        receiver.setsockopt(IPPROTO_IP, name, 1)
+    sender.setsockopt(IPPROTO_IP, socket.IP_TTL, 9)
+    source = bytes(4) + socket.inet_aton("127.0.0.5") + bytes(4)
+    for name, data, space in [(socket.IP_TOS, b"\x10", 99), (socket.IP_TTL, number(3), 50), (IP_PKTINFO, source, 8)]:
+        sender.sendmsg([b"x"], [(IPPROTO_IP, name, data)], 0, address)
+        _, messages, flags, origin = receiver.recvmsg(1, space)
+        print(messages, flags, origin[0])
+    print([attempt(sender.sendmsg, [b"x"], [(IPPROTO_IP, name, number(0))], 0, address) for name in [socket.IP_TTL, 99]])
+
+
+@program
+def datagrams_of_ipv6_have_control_messages():
+    end = socket.socket(AF_INET6, SOCK_DGRAM)
+    end.bind(("::", 0))
+    for name in [socket.IPV6_RECVPKTINFO, socket.IPV6_RECVHOPLIMIT, socket.IPV6_RECVTCLASS, socket.IPV6_UNICAST_HOPS]:
+        end.setsockopt(IPPROTO_IPV6, name, 1)
+    for host, chosen in [("::1", [socket.IPV6_HOPLIMIT]), ("::1", [socket.IPV6_TCLASS]), ("::ffff:127.0.0.1", [])]:
+        end.sendmsg([b"x"], [(IPPROTO_IPV6, name, number(40)) for name in chosen], 0, (host, end.getsockname()[1]))
+        print(end.recvmsg(1, 99)[1:3])
+
+
+@program
+def a_datagram_has_the_time_of_its_arrival():
+    for name, unit in [(SO_TIMESTAMP, 10**6), (SO_TIMESTAMPNS, 10**9)]:
+        (sender, receiver, address), before = datagrams(), time.time()
+        receiver.setsockopt(SOL_SOCKET, name, 1)
+        sender.sendto(b"x", address)
+        [(_, kind, data)] = receiver.recvmsg(1, 99)[1]
+        print(kind, before - 0.001 < seconds(data, unit=unit) < time.time() + 0.001)
+
+
+@program
+def options_are_checked():
+    end = socket.socket()
+    for level, name, values in [
+        (SOL_SOCKET, socket.SO_KEEPALIVE, [7, b"x"]),
+        (SOL_SOCKET, socket.SO_TYPE, [1]),
+        (SOL_SOCKET, socket.SO_RCVBUF, [5_000]),
+        (IPPROTO_TCP, socket.TCP_KEEPIDLE, [5, 0, 40_000]),
+        (IPPROTO_IP, socket.IP_TTL, [b"x", 0, 256]),
+        (socket.IPPROTO_UDP, 1, [1]),
+    ]:
+        print([(attempt(end.setsockopt, level, name, value), attempt(end.getsockopt, level, name)) for value in values])
+
+
+@program
+def an_address_of_another_family_is_refused():
+    for family, address in [(AF_INET, packed("H26x", AF_INET6)), (AF_INET6, packed("H14x", AF_INET))]:
+        with socket.socket(family) as end:
+            print([call(name, end.fileno(), address, len(address)) for name in ["bind", "connect"]])
+
+
+@program
+def a_socket_reports_the_address_of_a_device():
+    with socket.socket(AF_INET, SOCK_DGRAM) as end:
+        print([fcntl.ioctl(end, request, b"lo".ljust(40, b"\0"))[20:24] for request in [SIOCGIFADDR, SIOCGIFNETMASK]])
+        print(attempt(fcntl.ioctl, end, SIOCGIFADDR, b"none".ljust(40, b"\0")))
 
 
 main()

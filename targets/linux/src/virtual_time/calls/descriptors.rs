@@ -1,5 +1,6 @@
 //! The calls that close and control descriptors, and lock their files.
 
+use super::sockets::options;
 use super::{Call, Outcome, Step, require, signals};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::{Resource, Waiting};
@@ -9,6 +10,14 @@ use std::ops::RangeInclusive;
 
 const F_SETOWN_EX: i32 = 15;
 const FIOASYNC: i32 = libc::FIOASYNC as i32;
+const FIOSETOWN: i32 = 0x8901;
+const SIOCSPGRP: i32 = 0x8902;
+const FIONREAD: i32 = libc::FIONREAD as i32;
+const SIOCOUTQ: i32 = libc::TIOCOUTQ as i32;
+const SIOCGIFADDR: i32 = libc::SIOCGIFADDR as i32;
+const SIOCGIFDSTADDR: i32 = libc::SIOCGIFDSTADDR as i32;
+const SIOCGIFBRDADDR: i32 = libc::SIOCGIFBRDADDR as i32;
+const SIOCGIFNETMASK: i32 = libc::SIOCGIFNETMASK as i32;
 const FICLONE: i32 = libc::FICLONE as i32;
 const FICLONERANGE: i32 = libc::FICLONERANGE as i32;
 
@@ -24,7 +33,19 @@ pub const COMMANDS: &[i32] = &[
     F_SETLEASE,
     F_SETPIPE_SZ,
 ];
-pub const REQUESTS: &[i32] = &[FICLONE, FICLONERANGE, FIOASYNC];
+pub const REQUESTS: &[i32] = &[
+    FICLONE,
+    FICLONERANGE,
+    FIOASYNC,
+    FIOSETOWN,
+    SIOCSPGRP,
+    FIONREAD,
+    SIOCOUTQ,
+    SIOCGIFADDR,
+    SIOCGIFDSTADDR,
+    SIOCGIFBRDADDR,
+    SIOCGIFNETMASK,
+];
 
 /// How often a thread that waits for a lock looks whether another machine has released it.
 const FOREIGN_LOCKS: u64 = 100_000_000;
@@ -32,6 +53,7 @@ const FOREIGN_LOCKS: u64 = 100_000_000;
 fn forget(call: &mut Call<'_>, numbers: RangeInclusive<u32>) -> Outcome {
     // Processes can share their descriptors, too.
     call.scheduler.descriptors.forget(numbers, None);
+    call.shared.network.may_have_closed = true;
     call.scheduler.release(&[Resource::Lock, Resource::Queue]);
     Ok(Step::Execute)
 }
@@ -63,11 +85,15 @@ pub fn watch(call: &mut Call<'_>) -> Outcome {
     Ok(Step::Execute)
 }
 
-pub fn ioctl(call: &mut Call<'_>, _number: i32, request: i32) -> Outcome {
+pub fn ioctl(call: &mut Call<'_>, number: i32, request: i32, address: u64) -> Outcome {
     match request {
         // ext4 cannot let two files share their blocks.
         FICLONE | FICLONERANGE => Err(libc::EOPNOTSUPP),
-        FIOASYNC => signals::subscribe(call),
+        FIOASYNC | FIOSETOWN | SIOCSPGRP => signals::subscribe(call),
+        FIONREAD | SIOCOUTQ => options::count_queued(call, number, request == FIONREAD, address),
+        SIOCGIFADDR | SIOCGIFDSTADDR | SIOCGIFBRDADDR | SIOCGIFNETMASK => {
+            options::describe_device(call, number, request, address)
+        }
         _ => Ok(Step::Execute),
     }
 }

@@ -24,6 +24,8 @@ pub struct Transfer {
     pub name: [u64; 2],
     /// Where its `msghdr` is, if it has one.
     pub message: Option<u64>,
+    /// The address and the length of its control messages.
+    pub control: [u64; 2],
 }
 
 impl Transfer {
@@ -36,7 +38,7 @@ impl Transfer {
             }) if *awaited == number => Rc::clone(kept),
             _ => call.descriptor(number)?,
         };
-        Ok(Transfer { number, descriptor, buffers, flags: 0, name: [0, 0], message: None })
+        Ok(Transfer { number, descriptor, buffers, flags: 0, name: [0, 0], message: None, control: [0, 0] })
     }
 
     /// Returns that of a call with so many `iovec`s at an address.
@@ -49,10 +51,10 @@ impl Transfer {
 
     /// Returns that of a call with a `msghdr`.
     pub fn of_message(call: &mut Call<'_>, number: i32, message: u64, flags: i32) -> Result<Transfer, i32> {
-        let [name, length, buffers, count] = call.words(message)?;
+        let [name, length, buffers, count, control @ ..]: [u64; 6] = call.words(message)?;
         require(count <= MAX_BUFFERS, libc::EMSGSIZE)?;
         let transfer = Transfer::of_vector(call, number, buffers, count)?;
-        Transfer { message: Some(message), ..transfer }.on_socket(flags, [name, length])
+        Transfer { message: Some(message), control, ..transfer }.on_socket(flags, [name, length])
     }
 
     pub fn on_socket(self, flags: i32, name: [u64; 2]) -> Result<Transfer, i32> {

@@ -99,7 +99,7 @@ impl<P: Clone> Links<P> {
 
 /// Returns when a packet arrives that no fault can affect.
 pub fn unaffected_arrival(is_loopback: bool, now: u64) -> u64 {
-    (now + if is_loopback { 1 } else { SHORTEST_LATENCY }).next_multiple_of(RESOLUTION)
+    if is_loopback { now } else { (now + SHORTEST_LATENCY).next_multiple_of(RESOLUTION) }
 }
 
 impl<P: Clone> Link<P> {
@@ -179,7 +179,16 @@ mod tests {
     fn after(impairment: Impairment, changes: &[(bool, Impairment)]) -> (Vec<u8>, usize) {
         let mut network = Network::new(1, Rng::new(1)).unwrap();
         let send = |network: &mut Network, number| {
-            let (address, body) = ("10.0.0.1:80".parse().unwrap(), Body::Datagram(vec![number; 4_000]));
+            let (address, bytes) = ("10.0.0.1:80".parse().unwrap(), vec![number; 4_000]);
+            let datagram = super::super::Datagram {
+                from: address,
+                to: address,
+                bytes,
+                hop_limit: 1,
+                traffic_class: 0,
+                arrived: 0,
+            };
+            let body = Body::Datagram(Box::new(datagram));
             network.carry(super::super::Packet { hosts: (1, 2), from: address, to: address, body });
         };
         network.set_faults((1, 2), LinkFaults { is_cut: false, impairment });
@@ -193,7 +202,7 @@ mod tests {
 
         let late = network.events.split_off(&(SECOND + 1_000_000, 0));
         let number = |event| match event {
-            Event::Arrival(super::super::Packet { body: Body::Datagram(bytes), .. }) => bytes[0],
+            Event::Arrival(super::super::Packet { body: Body::Datagram(it), .. }) => it.bytes[0],
             other => panic!("{other:?}"),
         };
         (network.events.into_values().map(number).collect(), late.len())

@@ -1,21 +1,24 @@
 //! The network between the machines of a world: their sockets, and the packets on their way.
 //!
 //! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what programs do with
-//! sockets, and `delivery.rs` what packets and timers do.
+//! sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and timers do.
 
 mod delivery;
+mod exchange;
 mod links;
 mod operations;
+mod ports;
 mod socket;
 mod tampering;
 mod tcp;
 mod trace;
 
-pub use socket::{Role, Socket, SocketId};
+pub use operations::Envelope;
+pub use socket::{Datagram, Role, Socket, SocketId};
 
 use crate::net::FrameCounts;
 use crate::net::requests::Tamperer;
-use crate::virtual_time::NEVER;
+
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use crate::virtual_time::trace::channel::Channel;
 use crate::virtual_time::trace::streams::Epoll;
@@ -44,6 +47,8 @@ pub struct Network {
     pub last_data: Option<u64>,
     /// The faults of requests and connections by their numbers, and the packets that they delay.
     pub tamperers: BTreeMap<u64, Tamperer>,
+    /// Whether a program has closed a descriptor since the last [`Network::collect`].
+    pub may_have_closed: bool,
     held: Vec<Packet>,
     sockets: BTreeMap<SocketId, Socket>,
     last_id: SocketId,
@@ -52,7 +57,7 @@ pub struct Network {
     by_port: BTreeSet<(Host, u16, SocketId)>,
     /// The socket that answers each one that has called.
     by_caller: BTreeMap<SocketId, SocketId>,
-    /// The sockets with [`Role::Ended`], the oldest first. Nothing reports when they are closed.
+    /// The sockets with spent channels, the oldest first. Nothing reports when their programs close them.
     ended: Vec<SocketId>,
     /// The connections to which programs have written since they were last served.
     written: BTreeSet<SocketId>,
@@ -93,7 +98,7 @@ enum Body {
         is_for_caller: bool,
         segment: Segment,
     },
-    Datagram(Vec<u8>),
+    Datagram(Box<Datagram>),
     /// No socket has the port to which a datagram was sent.
     Unreachable,
 }
@@ -107,6 +112,7 @@ impl Network {
             traced: VecDeque::new(),
             services: BTreeMap::new(),
             tamperers: BTreeMap::new(),
+            may_have_closed: false,
             held: Vec::new(),
             sockets: BTreeMap::new(),
             last_id: 0,
@@ -181,8 +187,7 @@ impl Network {
         let is_chosen = |socket: &Socket| {
             let Role::Stream(stream) = &socket.role else { return false };
             let is_accepted = self.get(stream.caller).is_none_or(|caller| !std::ptr::eq(caller, socket));
-            let has_port =
-                |port: Option<u16>| port.is_none_or(|port| socket.local.is_some_and(|it| it.port() == port));
+            let has_port = |port: Option<u16>| port.is_none_or(|port| socket.local.port() == port);
 
             let other =
                 self.other_machine(socket).filter(|_| stream.connection.is_open() && socket.host == host);
@@ -198,8 +203,8 @@ impl Network {
 
     /// Returns the other machine with which a socket is connected, unless it serves Tribunal's own requests.
     pub fn other_machine(&self, socket: &Socket) -> Option<Host> {
-        let (local, peer) = (socket.local?, socket.peer?);
-        let other = operations::route(socket.host, peer.ip()).ok()?;
+        let (local, peer) = (socket.local, socket.peer?);
+        let other = ports::route(socket.host, peer.ip()).ok()?;
         (other != socket.host && local.port() != self.control_port).then_some(other)
     }
 
@@ -220,54 +225,42 @@ impl Network {
         self.sockets.iter().filter(|(_, socket)| select(socket)).map(|(id, _)| *id).collect()
     }
 
-    /// Returns the sockets that are bound to a port.
-    fn at_port(&self, host: Host, port: u16) -> impl Iterator<Item = (SocketId, &Socket)> {
-        self.by_port
-            .range((host, port, 0)..=(host, port, SocketId::MAX))
-            .map(|(.., id)| (*id, &self.sockets[id]))
-    }
-
     /// Adds a socket that has no address and no descriptor yet.
     pub fn add(&mut self, host: Host, is_ipv6: bool, role: Role) -> SocketId {
-        let (local, peer, options, channel) = (None, None, BTreeMap::new(), None);
         self.last_id += 1;
-        self.sockets.insert(
-            self.last_id,
-            Socket { host, is_ipv6, role, local, peer, error: 0, options, channel, timer: NEVER },
-        );
+        self.sockets.insert(self.last_id, Socket::new(host, is_ipv6, role));
         self.last_id
     }
 
-    /// Gives a socket its descriptor.
-    pub fn attach(&mut self, id: SocketId, mut channel: Channel) -> io::Result<()> {
+    /// Gives a socket its descriptor, or a new one in place of one that is spent.
+    pub fn attach(&mut self, id: SocketId, channel: Channel) -> io::Result<()> {
         let Some(socket) = self.sockets.get_mut(&id) else { return Ok(()) };
         channel.end.iter().try_for_each(|end| self.epoll.add(end, id))?;
-        if matches!(socket.role, Role::Ended) {
-            channel.fail();
-            self.ended.push(id);
+        self.by_inode.insert(channel.inode, id);
+        if let Some(spent) = socket.channel.replace(channel) {
+            self.by_inode.remove(&spent.inode);
+            self.ended.retain(|other| *other != id);
         }
 
-        self.by_inode.insert(channel.inode, id);
-        socket.channel = Some(channel);
+        if matches!(socket.role, Role::Ended(_)) {
+            self.close_channel(id);
+        }
         self.serve(id);
         Ok(())
     }
 
-    /// Closes the supervisor's end of a socket, and forgets which descriptor it has had.
-    fn detach(&mut self, id: SocketId) {
-        if let Some(channel) = self.sockets.get_mut(&id).and_then(|socket| socket.channel.take()) {
-            self.by_inode.remove(&channel.inode);
-        }
+    /// Lets the descriptor of a socket report its end, and its error. That cannot be undone, so the channel is then spent.
+    fn close_channel(&mut self, id: SocketId) {
+        let Some(Socket { channel: Some(channel), error, .. }) = self.sockets.get_mut(&id) else { return };
+        channel.close(*error != 0);
+        self.ended.push(id);
+        self.remove_ended();
     }
 
-    /// Makes a socket unreachable for packets, and frees its port.
+    /// Makes the answering end of a connection unreachable for packets.
     fn withdraw(&mut self, id: SocketId) {
-        let Some(socket) = self.sockets.get(&id) else { return };
-        if let Some(local) = socket.local {
-            self.by_port.remove(&(socket.host, local.port(), id));
-        }
-        if let Role::Stream(stream) = &socket.role
-            && stream.caller != id
+        if let Some(Socket { role: Role::Stream(stream), .. }) = self.sockets.get(&id)
+            && self.by_caller.get(&stream.caller) == Some(&id)
         {
             self.by_caller.remove(&stream.caller);
         }
@@ -275,19 +268,18 @@ impl Network {
 
     fn remove(&mut self, id: SocketId) {
         self.withdraw(id);
-        self.detach(id);
-        self.sockets.remove(&id);
+        let Some(socket) = self.sockets.remove(&id) else { return };
+        self.by_port.remove(&(socket.host, socket.local.port(), id));
+        socket.channel.iter().for_each(|channel| _ = self.by_inode.remove(&channel.inode));
     }
 
-    /// Removes the old sockets with [`Role::Ended`] that their programs seem to have closed.
+    /// Removes the old sockets with spent channels that their programs seem to have closed.
     fn remove_ended(&mut self) {
         if self.ended.is_empty() || !self.ended.len().is_multiple_of(2 * ENDED_SOCKETS) {
             return;
         }
         let old = ..self.ended.len() - ENDED_SOCKETS;
-        let is_closed = |id: &mut SocketId| {
-            self.sockets.get(id).and_then(|socket| socket.channel.as_ref()?.of_program()).is_none()
-        };
+        let is_closed = |id: &mut SocketId| self.sockets.get(id).is_none_or(Socket::is_closed);
         let closed: Vec<SocketId> = self.ended.extract_if(old, is_closed).collect();
         closed.into_iter().for_each(|id| self.remove(id));
     }
@@ -299,7 +291,7 @@ impl Network {
 
     /// Sends a packet from a socket of this machine.
     fn send(&mut self, host: Host, from: SocketAddr, to: SocketAddr, body: Body) {
-        let Ok(receiver) = operations::route(host, to.ip()) else { return };
+        let Ok(receiver) = ports::route(host, to.ip()) else { return };
         let packet = self.tamper(Packet { hosts: (host, receiver), from, to, body }, false);
         packet.into_iter().for_each(|packet| self.carry(packet));
     }
@@ -308,7 +300,8 @@ impl Network {
     fn carry(&mut self, packet: Packet) {
         let Packet { hosts: (host, receiver), from, to, .. } = packet;
         let size = match &packet.body {
-            Body::Datagram(bytes) | Body::Segment { segment: Segment::Data { bytes, .. }, .. } => bytes.len(),
+            Body::Datagram(datagram) => datagram.bytes.len(),
+            Body::Segment { segment: Segment::Data { bytes, .. }, .. } => bytes.len(),
             _ => 0,
         };
 

@@ -1,11 +1,13 @@
 //! A TCP or UDP socket of a program, with its options.
 
-use super::tcp::{Connection, Keepalive, Patience, SECOND};
+use super::ports::route;
+use super::tcp::{BUFFER, Connection, Keepalive, SECOND, SEGMENT, Settings};
+use crate::virtual_time::NEVER;
 use crate::virtual_time::requests::Host;
 use crate::virtual_time::trace::channel::Channel;
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// Sockets are numbered in the order of their creation.
 pub type SocketId = u64;
@@ -16,8 +18,12 @@ pub struct Socket {
     pub is_ipv6: bool,
     pub role: Role,
     /// Its addresses. One of IPv4 is never in its mapped form.
-    pub local: Option<SocketAddr>,
+    pub local: SocketAddr,
     pub peer: Option<SocketAddr>,
+    /// The argument of its `bind`. What that has left open, the socket gets for a connection and loses with it.
+    pub requested: SocketAddr,
+    /// A number above those of all sockets that had its port before it.
+    pub place_at_port: u64,
     /// The error number that its next call returns, or 0.
     pub error: i32,
     /// The options that were set, by level and name.
@@ -38,10 +44,21 @@ pub enum Role {
         queue: VecDeque<SocketId>,
     },
     Stream(Box<Stream>),
-    /// A TCP socket after the end of its connection.
-    Ended,
-    /// A UDP socket, with the datagrams that have arrived and their senders.
-    Datagrams(VecDeque<(SocketAddr, Vec<u8>)>),
+    /// A TCP socket after the end of its connection, which may still have bytes to read.
+    Ended(Box<Stream>),
+    /// A UDP socket, with the datagrams that have arrived.
+    Datagrams(VecDeque<Datagram>),
+}
+
+#[derive(Debug, Clone)]
+pub struct Datagram {
+    pub from: SocketAddr,
+    pub to: SocketAddr,
+    pub bytes: Vec<u8>,
+    pub hop_limit: u8,
+    pub traffic_class: u8,
+    /// The true time at which it has reached its socket.
+    pub arrived: u64,
 }
 
 #[derive(Debug)]
@@ -55,11 +72,13 @@ pub struct Stream {
     pub is_awaited: bool,
     /// Whether a call of `connect` has returned its success.
     pub is_reported: bool,
-    /// Whether the program has called `shutdown`.
-    pub is_shut_down: bool,
+    /// How many bytes a waiting read needs, if not the first that arrives.
+    pub awaited: Option<usize>,
     /// Whether the program may have written what was not taken yet, and whether it has closed the socket behind that.
     pub has_input: bool,
     pub is_closed: bool,
+    /// Whether it has closed the socket with data in it.
+    pub has_left_unread: bool,
 }
 
 impl Stream {
@@ -70,14 +89,58 @@ impl Stream {
             listener,
             is_awaited: false,
             is_reported: listener.is_some(),
-            is_shut_down: false,
+            awaited: None,
             has_input: false,
             is_closed: false,
+            has_left_unread: false,
         })
     }
 }
 
 impl Socket {
+    pub fn new(host: Host, is_ipv6: bool, role: Role) -> Socket {
+        let any = SocketAddr::new(
+            if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() },
+            0,
+        );
+        Socket {
+            host,
+            is_ipv6,
+            role,
+            local: any,
+            peer: None,
+            requested: any,
+            place_at_port: 0,
+            error: 0,
+            options: BTreeMap::new(),
+            channel: None,
+            timer: NEVER,
+        }
+    }
+
+    /// Returns whether it has no peer on another machine.
+    pub fn is_local(&self) -> bool {
+        self.peer.is_none_or(|peer| route(self.host, peer.ip()) == Ok(self.host))
+    }
+
+    /// Returns whether its program has closed it, or seems to have closed its spent channel.
+    pub fn is_closed(&self) -> bool {
+        matches!(&self.role, Role::Stream(stream) if stream.is_closed)
+            || self.channel.as_ref().is_some_and(|it| it.end.is_none() && it.of_program().is_none())
+    }
+
+    pub fn has_ended_reading(&self) -> bool {
+        self.channel.as_ref().is_some_and(|channel| channel.has_ended_stream)
+    }
+
+    pub fn has_ended_writing(&self) -> bool {
+        self.channel.as_ref().is_some_and(|channel| channel.has_ended_writes)
+    }
+
+    pub fn is_only_ipv6(&self) -> bool {
+        self.option(IPPROTO_IPV6, libc::IPV6_V6ONLY) != 0
+    }
+
     pub fn is_datagram(&self) -> bool {
         matches!(self.role, Role::Datagrams(_))
     }
@@ -90,6 +153,7 @@ impl Socket {
     pub fn option(&self, level: i32, name: i32) -> i32 {
         let set = self.options.get(&(level, name)).and_then(|bytes| bytes.first_chunk().copied());
         set.map(i32::from_ne_bytes).unwrap_or(match (level, name) {
+            (SOL_SOCKET, libc::SO_RCVLOWAT | libc::SO_SNDLOWAT) => 1,
             (SOL_SOCKET, libc::SO_SNDBUF) => 87_040,
             (SOL_SOCKET, libc::SO_RCVBUF) => 131_072,
             (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7_200,
@@ -105,14 +169,23 @@ impl Socket {
         self.option(SOL_SOCKET, name) != 0
     }
 
-    pub fn patience(&self) -> Patience {
+    pub fn settings(&self) -> Settings {
         let tcp = |name| self.option(IPPROTO_TCP, name).max(0) as u64;
         let keepalive = self.has(libc::SO_KEEPALIVE).then(|| Keepalive {
             idle: tcp(libc::TCP_KEEPIDLE).max(1) * SECOND,
             interval: tcp(libc::TCP_KEEPINTVL).max(1) * SECOND,
             count: tcp(libc::TCP_KEEPCNT) as u32,
         });
-        Patience {
+
+        // Smaller buffers would only cost more packets, because the channel has room of its own.
+        let buffer = |name| match self.options.contains_key(&(SOL_SOCKET, name)) {
+            true => (self.option(SOL_SOCKET, name) as usize).max(SEGMENT as usize),
+            false => BUFFER,
+        };
+        Settings {
+            send_buffer: buffer(libc::SO_SNDBUF),
+            receive_buffer: buffer(libc::SO_RCVBUF),
+            low_water: (self.option(SOL_SOCKET, libc::SO_RCVLOWAT) as usize).min(buffer(libc::SO_RCVBUF) / 2),
             keepalive,
             user_timeout: Some(tcp(libc::TCP_USER_TIMEOUT) * 1_000_000).filter(|time| *time > 0),
         }
@@ -126,7 +199,7 @@ impl Socket {
 
     /// Returns whether it would get packets for `address` if it were bound to `bound`.
     pub fn covers(&self, bound: IpAddr, address: IpAddr) -> bool {
-        let takes_both = bound.is_ipv6() && self.option(IPPROTO_IPV6, libc::IPV6_V6ONLY) == 0;
+        let takes_both = bound.is_ipv6() && !self.is_only_ipv6();
         bound == address || bound.is_unspecified() && (bound.is_ipv4() == address.is_ipv4() || takes_both)
     }
 }

@@ -55,14 +55,20 @@ impl Network {
                 *is_last = false;
                 return Some(packet);
             }
-            (Some(Verdict::Absorb), Segment::Data { offset, bytes, is_last, sent_at }) => {
+            (Some(Verdict::Absorb), Segment::Data { offset, bytes, is_last, sent_at, .. }) => {
                 let next = *offset + bytes.len() as u64 + u64::from(*is_last);
                 Segment::Ack { next, limit: next + ABSORBED, has_gap: false, echo: Some(*sent_at) }
             }
             (Some(Verdict::Reset), _) => Segment::Reset,
             (Some(Verdict::Answer(bytes)), _) => {
                 let offset = self.socket(id).and_then(|socket| Some(socket.stream()?.connection.received()));
-                Segment::Data { offset: offset.unwrap_or(0), bytes, is_last: true, sent_at: self.now }
+                Segment::Data {
+                    offset: offset.unwrap_or(0),
+                    bytes,
+                    is_last: true,
+                    sent_at: self.now,
+                    urgent: None,
+                }
             }
             _ => return Some(packet),
         };

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 pub const SECOND: u64 = 1_000_000_000;
 /// The largest segment, as with segmentation offload.
-const SEGMENT: u64 = 64 << 10;
+pub const SEGMENT: u64 = 64 << 10;
 /// How many bytes may be on their way.
 const FLIGHT: u64 = 256 << 10;
-/// How many bytes an end keeps for sending, and how many for reading.
-const BUFFER: usize = 1 << 20;
+/// How many bytes an end keeps for sending, and how many for reading, unless its program chooses.
+pub const BUFFER: usize = 1 << 20;
 /// The limits of the time before a segment is sent again: `TCP_RTO_MIN` and `TCP_RTO_MAX`.
 const SHORTEST_RETRY: u64 = SECOND / 5;
 const LONGEST_RETRY: u64 = 120 * SECOND;
@@ -29,6 +29,8 @@ pub enum Segment {
         bytes: Vec<u8>,
         is_last: bool,
         sent_at: u64,
+        /// The offset of the last byte that was sent with `MSG_OOB`.
+        urgent: Option<u64>,
     },
     /// Everything before `next` has arrived, and there is room up to `limit`. `echo` is `sent_at` of the data that it answers.
     Ack {
@@ -42,12 +44,16 @@ pub enum Segment {
     Reset,
 }
 
-/// The options of a socket that decide when its connection gives up.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Patience {
+/// The options of a socket that concern its connection.
+#[derive(Debug, Clone, Copy)]
+pub struct Settings {
     pub keepalive: Option<Keepalive>,
     /// `TCP_USER_TIMEOUT`.
     pub user_timeout: Option<u64>,
+    pub send_buffer: usize,
+    pub receive_buffer: usize,
+    /// How many bytes make it readable: `SO_RCVLOWAT`.
+    pub low_water: usize,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -68,13 +74,16 @@ enum Phase {
 #[derive(Debug)]
 pub struct Connection {
     phase: Phase,
-    pub patience: Patience,
+    pub settings: Settings,
     /// The segments that the network has to take.
     pub outbox: Vec<Segment>,
     /// The bytes that have arrived in order, and that the program has not got yet.
     pub unread: VecDeque<u8>,
     pub has_peer_ended: bool,
-    /// Whether the program has closed its socket.
+    /// The offsets of the last urgent bytes.
+    pub urgent_received: Option<u64>,
+    urgent_sent: Option<u64>,
+    /// Whether the program has closed its socket, or has shut down both directions.
     pub is_orphan: bool,
 
     /// What the program has written, from the offset `acked` on.
@@ -103,19 +112,21 @@ pub struct Connection {
 
 impl Connection {
     /// Begins a connection, or with `is_answer` answers the beginning of one.
-    pub fn new(is_answer: bool, patience: Patience, now: u64) -> Connection {
+    pub fn new(is_answer: bool, settings: Settings, now: u64) -> Connection {
         Connection {
             phase: if is_answer { Phase::Answering } else { Phase::Calling },
-            patience,
+            settings,
             outbox: vec![if is_answer { Segment::SynAck } else { Segment::Syn }],
             unread: VecDeque::new(),
             has_peer_ended: false,
+            urgent_received: None,
+            urgent_sent: None,
             is_orphan: false,
             unacked: VecDeque::new(),
             acked: 0,
             sent: 0,
             end: None,
-            peer_limit: BUFFER as u64,
+            peer_limit: FLIGHT,
             next: 0,
             early: BTreeMap::new(),
             announced_limit: BUFFER as u64,
@@ -134,18 +145,43 @@ impl Connection {
         self.phase == Phase::Open
     }
 
-    /// Returns whether both directions have ended, and nothing is left to send or to read.
+    /// Returns whether both directions have ended, and nothing is left to send.
     pub fn is_finished(&self) -> bool {
-        self.has_peer_ended && self.unread.is_empty() && self.end.is_some_and(|end| self.acked > end)
+        self.has_peer_ended && self.end.is_some_and(|end| self.acked > end)
     }
 
     /// Returns how many more bytes it takes from the program.
     pub fn room(&self) -> usize {
-        if self.is_open() && self.end.is_none() { BUFFER.saturating_sub(self.unacked.len()) } else { 0 }
+        if self.is_open() && self.end.is_none() {
+            self.settings.send_buffer.saturating_sub(self.unacked.len())
+        } else {
+            0
+        }
     }
 
     pub fn write(&mut self, bytes: &[u8]) {
         self.unacked.extend(bytes);
+    }
+
+    pub fn unacknowledged(&self) -> usize {
+        self.unacked.len()
+    }
+
+    /// Makes the last byte that was written urgent.
+    pub fn mark_urgent(&mut self) {
+        self.urgent_sent = (self.acked + self.unacked.len() as u64).checked_sub(1);
+    }
+
+    /// Returns how many unread bytes precede an urgent one.
+    pub fn before_urgent(&self) -> Option<usize> {
+        let first_unread = self.next - u64::from(self.has_peer_ended) - self.unread.len() as u64;
+        Some(self.urgent_received?.checked_sub(first_unread)? as usize)
+    }
+
+    /// Frees the memory that it no longer needs after its end.
+    pub fn shrink(&mut self) {
+        (self.unacked, self.early) = Default::default();
+        self.unread.shrink_to_fit();
     }
 
     /// Ends this direction after all that was written.
@@ -158,7 +194,7 @@ impl Connection {
         if !self.is_open() {
             return;
         }
-        if self.limit() > self.announced_limit + BUFFER as u64 / 2 {
+        if self.limit() > self.announced_limit + self.settings.receive_buffer as u64 / 2 {
             self.acknowledge(None);
         }
 
@@ -193,7 +229,7 @@ impl Connection {
         let bytes = [&front[split(from).0..split(to).0], &back[split(from).1..split(to).1]].concat();
 
         let is_last = self.end == Some(until);
-        self.outbox.push(Segment::Data { offset, bytes, is_last, sent_at: now });
+        self.outbox.push(Segment::Data { offset, bytes, is_last, sent_at: now, urgent: self.urgent_sent });
         until + u64::from(is_last)
     }
 
@@ -208,7 +244,7 @@ impl Connection {
     }
 
     fn limit(&self) -> u64 {
-        self.next + BUFFER.saturating_sub(self.unread.len()) as u64
+        self.next + self.settings.receive_buffer.saturating_sub(self.unread.len()) as u64
     }
 
     fn acknowledge(&mut self, echo: Option<u64>) {
@@ -231,12 +267,13 @@ impl Connection {
 
         match segment {
             Segment::SynAck | Segment::Probe => self.acknowledge(None),
-            Segment::Data { offset, bytes, is_last, sent_at } => {
+            Segment::Data { offset, bytes, is_last, sent_at, urgent } => {
                 // Nothing can read this, and the sender must learn that.
                 if self.is_orphan && offset + bytes.len() as u64 > self.next {
                     self.outbox.push(Segment::Reset);
                     return Err(libc::ECONNRESET);
                 }
+                self.urgent_received = self.urgent_received.max(urgent);
                 self.take_data(offset, bytes, is_last);
                 self.acknowledge(Some(sent_at));
             }
@@ -295,7 +332,7 @@ impl Connection {
         if self.retry_at != NEVER {
             return self.retry_at.min(self.gives_up_at());
         }
-        match self.patience.keepalive {
+        match self.settings.keepalive {
             _ if self.is_orphan => self.heard_at + ORPHAN_PATIENCE,
             Some(Keepalive { idle, interval, .. }) => {
                 self.heard_at + idle + u64::from(self.probes) * interval
@@ -306,7 +343,7 @@ impl Connection {
 
     fn gives_up_at(&self) -> u64 {
         let usual = if self.is_open() { DATA_PATIENCE } else { HANDSHAKE_PATIENCE };
-        self.waiting_since + self.patience.user_timeout.unwrap_or(usual)
+        self.waiting_since + self.settings.user_timeout.unwrap_or(usual)
     }
 
     /// Acts on its timer, if that is due.
@@ -336,7 +373,7 @@ impl Connection {
     }
 
     fn keep_alive(&mut self, now: u64) -> Result<(), i32> {
-        let is_over = match (self.patience.keepalive, self.patience.user_timeout) {
+        let is_over = match (self.settings.keepalive, self.settings.user_timeout) {
             _ if self.is_orphan => return Err(libc::ETIMEDOUT),
             (_, Some(timeout)) => self.probes > 0 && now - self.heard_at >= timeout,
             (keepalive, None) => keepalive.is_none_or(|keepalive| self.probes >= keepalive.count),
@@ -352,6 +389,14 @@ mod tests {
     use super::*;
     use history::Rng;
 
+    const USUAL: Settings = Settings {
+        keepalive: None,
+        user_timeout: None,
+        send_buffer: BUFFER,
+        receive_buffer: BUFFER,
+        low_water: 1,
+    };
+
     /// Two ends, and a wire that delays each segment by up to 5 ms, and loses and duplicates this share of them.
     struct Pair {
         ends: [Connection; 2],
@@ -362,8 +407,8 @@ mod tests {
     }
 
     impl Pair {
-        fn new(seed: u64, patience: Patience) -> Pair {
-            let ends = [false, true].map(|is_answer| Connection::new(is_answer, patience, 0));
+        fn new(seed: u64, settings: Settings) -> Pair {
+            let ends = [false, true].map(|is_answer| Connection::new(is_answer, settings, 0));
             let mut pair = Pair { ends, wire: BTreeMap::new(), now: 0, loss: 0.0, rng: Rng::new(seed) };
             while !pair.ends.iter().all(Connection::is_open) {
                 pair.step().unwrap();
@@ -397,7 +442,7 @@ mod tests {
     #[test]
     fn a_stream_arrives_whole_over_a_wire_that_loses_duplicates_and_reorders() {
         for seed in 0..tiers::scaled(20, 500) {
-            let (mut pair, mut rng) = (Pair::new(seed, Patience::default()), Rng::new(!seed));
+            let (mut pair, mut rng) = (Pair::new(seed, USUAL), Rng::new(!seed));
             pair.loss = [0.0, 0.05, 0.2][seed as usize % 3];
             let length = rng.below(3 << 20);
             let stream: Vec<u8> = (0..251).collect::<Vec<u8>>().repeat(length as usize / 251);
@@ -423,19 +468,19 @@ mod tests {
     #[test]
     fn a_connection_gives_up_when_linux_does() {
         let keepalive = Some(Keepalive { idle: 10 * SECOND, interval: 2 * SECOND, count: 3 });
-        for (patience, data, seconds) in [
-            (Patience::default(), &b"x"[..], 924),
-            (Patience { keepalive: None, user_timeout: Some(7 * SECOND) }, b"x", 7),
-            (Patience { keepalive, user_timeout: None }, b"", 16),
-            (Patience { keepalive, user_timeout: Some(11 * SECOND) }, b"", 12),
+        for (settings, data, seconds) in [
+            (USUAL, &b"x"[..], 924),
+            (Settings { keepalive: None, user_timeout: Some(7 * SECOND), ..USUAL }, b"x", 7),
+            (Settings { keepalive, user_timeout: None, ..USUAL }, b"", 16),
+            (Settings { keepalive, user_timeout: Some(11 * SECOND), ..USUAL }, b"", 12),
         ] {
-            let mut pair = Pair::new(1, patience);
+            let mut pair = Pair::new(1, settings);
             pair.wire.clear();
             pair.loss = 1.0;
             pair.ends[0].write(data);
 
             let error = std::iter::repeat_with(|| pair.step()).find_map(Result::err);
-            assert_eq!((error, pair.now / SECOND), (Some(libc::ETIMEDOUT), seconds), "{patience:?}");
+            assert_eq!((error, pair.now / SECOND), (Some(libc::ETIMEDOUT), seconds), "{settings:?}");
         }
     }
 }

@@ -16,10 +16,15 @@ fn programs() -> PathBuf {
     Path::new("tests/programs").canonicalize().unwrap()
 }
 
-fn on_kernel(file: &str) -> String {
+fn on_kernel(file: &str, argument: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
-    let output =
-        Command::new(PYTHON).arg("-uB").arg(programs().join(file)).current_dir(&directory).output().unwrap();
+    let output = Command::new(PYTHON)
+        .arg("-uB")
+        .arg(programs().join(file))
+        .arg(argument)
+        .current_dir(&directory)
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
 }
@@ -50,10 +55,10 @@ fn in_world(file: &str, argument: &str, seed: u64) -> String {
 }
 
 /// Returns the handled calls that the programs have made.
-fn compare(file: &str, at_least: usize) -> BTreeSet<&'static str> {
+fn compare(file: &str, argument: &str, at_least: usize) -> BTreeSet<&'static str> {
     let (expected, found) = std::thread::scope(|scope| {
-        let expected = scope.spawn(|| on_kernel(file));
-        let found = in_world(file, "", 1);
+        let expected = scope.spawn(|| on_kernel(file, argument));
+        let found = in_world(file, argument, 1);
         (expected.join().unwrap(), found)
     });
     assert!(expected.matches("## ").count() >= at_least && !expected.contains("Traceback"), "{expected}");
@@ -70,7 +75,7 @@ fn compare(file: &str, at_least: usize) -> BTreeSet<&'static str> {
 fn each_handled_call_behaves_as_that_of_the_kernel() {
     let files = ["sockets.py", "files.py", "times.py", "signals.py", "waiting.py", "processes.py"];
     let reached = std::thread::scope(|scope| {
-        let tests = files.map(|file| scope.spawn(|| compare(file, 20)));
+        let tests = files.map(|file| scope.spawn(|| compare(file, "", 20)));
         BTreeSet::from_iter(tests.into_iter().flat_map(|test| test.join().unwrap()))
     });
 
@@ -85,4 +90,11 @@ fn a_power_cut_leaves_exactly_what_was_synced() {
     for seed in 0..tiers::scaled(1, 200) {
         assert_eq!(in_world("disk.py", "40", seed), "had something to lose\n", "seed {seed}");
     }
+}
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
+fn random_calls_on_sockets_get_the_answers_of_the_kernel() {
+    let seeds = tiers::scaled(40, 2_000);
+    compare("socket_sequences.py", &seeds.to_string(), seeds as usize);
 }

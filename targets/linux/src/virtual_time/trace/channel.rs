@@ -30,12 +30,18 @@ pub struct Channel {
     holder: (Weak<OwnedFd>, i32),
     /// How many bytes of [`FILLER`] precede what the program writes.
     filler: usize,
-    has_ended_stream: bool,
+    /// Whether the program can get no more bytes through it, and whether it can write no more.
+    pub has_ended_stream: bool,
+    pub has_ended_writes: bool,
 }
 
 /// Sends on a socket without waiting, and without `SIGPIPE`.
 pub fn send(socket: &impl AsRawFd, bytes: &[u8]) -> io::Result<usize> {
-    let flags = libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
+    send_with(socket, bytes, 0)
+}
+
+fn send_with(socket: &impl AsRawFd, bytes: &[u8], flags: i32) -> io::Result<usize> {
+    let flags = flags | libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL;
     // SAFETY: the pointer and the length are those of the slice.
     let sent = unsafe { libc::send(socket.as_raw_fd(), bytes.as_ptr().cast(), bytes.len(), flags) };
     usize::try_from(sent).map_err(|_| io::Error::last_os_error())
@@ -50,13 +56,24 @@ pub fn receive(socket: &impl AsRawFd, buffer: &mut [u8]) -> io::Result<usize> {
     usize::try_from(received).map_err(|_| io::Error::last_os_error())
 }
 
+/// Sets an option of the level `SOL_SOCKET`, or returns the error number.
+pub fn set_option(socket: &impl AsRawFd, name: i32, value: &[u8]) -> Result<(), i32> {
+    // SAFETY: the pointer and the length are those of the slice.
+    let result = unsafe {
+        libc::setsockopt(
+            socket.as_raw_fd(),
+            libc::SOL_SOCKET,
+            name,
+            value.as_ptr().cast(),
+            value.len() as u32,
+        )
+    };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error().raw_os_error().unwrap_or(libc::EINVAL)) }
+}
+
 fn set_buffer(socket: &impl AsRawFd) {
     // The kernel doubles it.
-    let size = BUFFER as i32 / 2;
-    // SAFETY: the pointer and the length are those of `size`.
-    unsafe {
-        libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_SNDBUF, (&raw const size).cast(), 4)
-    };
+    let _never = set_option(socket, libc::SO_SNDBUF, &(BUFFER as i32 / 2).to_ne_bytes());
 }
 
 impl Channel {
@@ -80,7 +97,17 @@ impl Channel {
         set_buffer(&of_program);
         set_buffer(&end);
         let (inode, holder) = (of_program.metadata()?.ino(), (Rc::downgrade(process), kept));
-        Ok(Ok((Channel { end: Some(end.into()), inode, holder, filler: 0, has_ended_stream: false }, kept)))
+        Ok(Ok((
+            Channel {
+                end: Some(end.into()),
+                inode,
+                holder,
+                filler: 0,
+                has_ended_stream: false,
+                has_ended_writes: false,
+            },
+            kept,
+        )))
     }
 
     /// Returns whether programs have closed all copies of their end.
@@ -108,6 +135,17 @@ impl Channel {
         }
     }
 
+    /// Like [`Channel::send`], for a byte with `MSG_OOB`. Before Linux 5.15 it becomes an ordinary one.
+    pub fn send_urgent(&self, byte: u8) -> usize {
+        let sent = self.end.as_ref().and_then(|end| send_with(end, &[byte], libc::MSG_OOB).ok());
+        sent.unwrap_or_else(|| self.send(&[byte]))
+    }
+
+    /// Returns how many bytes of the program are in it.
+    pub fn written(&self) -> usize {
+        self.end.as_ref().map_or(0, super::streams::unread).saturating_sub(self.filler)
+    }
+
     /// Makes the program's end readable until it has taken one more token.
     pub fn add_token(&self) {
         self.send(&[0]);
@@ -120,9 +158,26 @@ impl Channel {
         is_new
     }
 
+    /// Ends the other direction.
+    pub fn end_writes(&mut self) {
+        // Afterwards, `close` could not leave the byte that it needs for an error.
+        self.fill(1);
+        self.has_ended_writes = true;
+        let _closed = self.end.as_ref().map(|end| end.shutdown(Shutdown::Read));
+    }
+
+    /// Returns whether `POLLHUP` means that the program has closed its end. The end of both directions looks the same.
+    pub fn reports_close(&self) -> bool {
+        !(self.has_ended_stream && self.has_ended_writes)
+    }
+
     /// Makes the program's end unwritable.
     pub fn block_writes(&mut self) {
-        self.filler += self.of_program().and_then(|end| send(&end, &FILLER).ok()).unwrap_or(0);
+        self.fill(FILLER.len());
+    }
+
+    fn fill(&mut self, length: usize) {
+        self.filler += self.of_program().and_then(|end| send(&end, &FILLER[..length]).ok()).unwrap_or(0);
     }
 
     /// Undoes [`Channel::block_writes`].
@@ -131,11 +186,15 @@ impl Channel {
         let _closed = self.end.as_ref().filter(|_| !filler.is_empty()).map(|end| receive(end, &mut filler));
     }
 
-    /// Closes the supervisor's end, so that `poll` reports an error to the program.
-    pub fn fail(&mut self) {
-        // The kernel does that if data is unread.
-        let _shut_down = self.of_program().map(|end| send(&end, &[0]));
-        self.end = None;
+    /// Closes the supervisor's end. `poll` reports that to the program, with or without an error.
+    pub fn close(&mut self, has_failed: bool) {
+        // The kernel reports an error if data is unread.
+        if has_failed {
+            self.fill(1);
+        } else {
+            self.allow_writes();
+        }
+        (self.end, self.has_ended_stream, self.has_ended_writes) = (None, true, true);
     }
 }
 

@@ -62,10 +62,14 @@ pub fn socket_option(socket: &impl AsRawFd, name: i32) -> [u64; 2] {
 
 /// Returns whether a socket has bytes to read, as opposed to only its end.
 pub fn has_unread(socket: &impl AsRawFd) -> bool {
+    unread(socket) > 0
+}
+
+pub fn unread(socket: &impl AsRawFd) -> usize {
     let mut count: libc::c_int = 0;
     // SAFETY: the request writes one integer.
     unsafe { libc::ioctl(socket.as_raw_fd(), libc::FIONREAD, &raw mut count) };
-    count > 0
+    count as usize
 }
 
 /// Reports the changes of many descriptors.

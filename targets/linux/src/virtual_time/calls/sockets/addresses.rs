@@ -8,8 +8,8 @@ const IPV6_LENGTH: usize = 28;
 /// `sockaddr_in6` of RFC 2133, which has no scope.
 const OLD_IPV6_LENGTH: usize = 24;
 
-/// Reads an address. One of IPv4 that is mapped to IPv6 is returned in its own form.
-pub fn read(tracee: Tracee, address: u64, length: u64) -> Result<SocketAddr, i32> {
+/// Reads an address as it is written; `None` for `AF_UNSPEC`.
+pub fn read(tracee: Tracee, address: u64, length: u64) -> Result<Option<SocketAddr>, i32> {
     let mut bytes = [0; IPV6_LENGTH];
     let length = (length as u32 as usize).min(IPV6_LENGTH);
     if !tracee.read(address, &mut bytes[..length]) {
@@ -21,12 +21,13 @@ pub fn read(tracee: Tracee, address: u64, length: u64) -> Result<SocketAddr, i32
             IpAddr::from(Ipv4Addr::new(bytes[4], bytes[5], bytes[6], bytes[7]))
         }
         libc::AF_INET6 if length >= OLD_IPV6_LENGTH => {
-            Ipv6Addr::from(std::array::from_fn::<u8, 16, _>(|place| bytes[8 + place])).to_canonical()
+            Ipv6Addr::from(std::array::from_fn::<u8, 16, _>(|place| bytes[8 + place])).into()
         }
-        libc::AF_INET | libc::AF_INET6 => return Err(libc::EINVAL),
+        libc::AF_UNSPEC if length >= 2 => return Ok(None),
+        libc::AF_UNSPEC | libc::AF_INET | libc::AF_INET6 => return Err(libc::EINVAL),
         _ => return Err(libc::EAFNOSUPPORT),
     };
-    Ok(SocketAddr::new(ip, u16::from_be_bytes([bytes[2], bytes[3]])))
+    Ok(Some(SocketAddr::new(ip, u16::from_be_bytes([bytes[2], bytes[3]]))))
 }
 
 /// Returns the bytes of an address, as a socket of this family reports it.

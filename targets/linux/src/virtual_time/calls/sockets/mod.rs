@@ -2,18 +2,21 @@
 
 mod addresses;
 pub mod batches;
+mod control;
+mod datagrams;
 pub mod options;
 pub(super) mod transfers;
 
 use super::transfer::Transfer;
 use super::{Call, Outcome, Step, require};
-use crate::virtual_time::network::{Role, SocketId};
+use crate::virtual_time::network::{Role, Socket, SocketId};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::thread::Resource;
-use crate::virtual_time::trace::channel::{Channel, take_token};
+use crate::virtual_time::trace::channel::{self, Channel, take_token};
 use crate::virtual_time::trace::streams;
 use libc::{POLLIN, POLLOUT};
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 
 /// The flags of `socket`.
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
@@ -26,6 +29,10 @@ impl Call<'_> {
             network.find(transfer.descriptor.id.1).filter(|_| transfer.descriptor.kind == Kind::Socket)?;
         let process = &self.scheduler.process(self.thread.leader).handle;
         network.socket(id)?.channel.as_mut()?.seen_as(process, transfer.number);
+
+        if network.may_have_closed && network.get(id).is_some_and(Socket::is_local) {
+            network.settle();
+        }
         Some(id)
     }
 
@@ -51,19 +58,78 @@ impl Call<'_> {
         std::mem::take(&mut socket.error)
     }
 
+    fn fail_with_error(&mut self, id: SocketId, end: &Transfer) -> Result<(), i32> {
+        let error = self.take_error(id, end);
+        require(error == 0, error)
+    }
+
+    fn note_difference(&mut self, sentence: &str) {
+        self.machine.differences.insert(sentence.to_owned());
+    }
+
+    /// Reads an address for a socket.
+    fn address_for(&mut self, id: SocketId, address: u64, length: u64) -> Result<SocketAddr, i32> {
+        self.fitting(id, addresses::read(self.tracee, address, length)?.ok_or(libc::EAFNOSUPPORT)?)
+    }
+
+    /// Returns an address in its own form if it is mapped from IPv4, and fails if a socket takes none of its family.
+    fn fitting(&mut self, id: SocketId, address: SocketAddr) -> Result<SocketAddr, i32> {
+        let socket = self.shared.network.existing(id)?;
+        require(socket.is_ipv6 || address.is_ipv4(), libc::EAFNOSUPPORT)?;
+        require(socket.is_ipv6 == address.is_ipv6() || socket.is_datagram(), libc::EINVAL)?;
+        Ok(SocketAddr::new(address.ip().to_canonical(), address.port()))
+    }
+
+    /// Like [`Call::socket`], for a call that begins to use a socket. If its channel is spent, a new one takes the number of that.
+    fn renewed_socket(&mut self, number: i32) -> Result<(Transfer, Option<SocketId>), i32> {
+        let (end, id) = self.socket(number)?;
+        let is_spent = |socket: &Socket| matches!(socket.role, Role::Fresh) && socket.has_ended_writing();
+        let Some(id) =
+            id.filter(|id| self.waited.is_none() && self.shared.network.get(*id).is_some_and(is_spent))
+        else {
+            return Ok((end, id));
+        };
+
+        let (mut channel, new) = self.open_channel(end.descriptor.flags() & libc::SOCK_NONBLOCK)?;
+        self.system_call.enter_again();
+        let first =
+            |call, arguments: [i32; 3]| self.system_call.precede_with(call, &arguments.map(|it| it as u64));
+        let flags = if first(libc::SYS_fcntl, [number, libc::F_GETFD, 0]) == 0 { 0 } else { libc::O_CLOEXEC };
+        first(libc::SYS_dup3, [new, number, flags]);
+        first(libc::SYS_close, [new, 0, 0]);
+
+        self.scheduler.descriptors.forget(number as u32..=number as u32, None);
+        channel.seen_as(&self.scheduler.process(self.thread.leader).handle, number);
+        self.attach(id, (channel, number))?;
+        self.socket(number)
+    }
+
     fn attach(&mut self, id: SocketId, (channel, number): (Channel, i32)) -> Outcome {
+        let set = &self.shared.network.existing(id)?.options;
+        for name in options::OF_KERNEL {
+            if let Some(value) = set.get(&(libc::SOL_SOCKET, name))
+                && let Some(end) = channel.of_program()
+            {
+                channel::set_option(&end, name, value)?;
+            }
+        }
         self.shared.network.attach(id, channel).map_err(|error| self.give_up("watch a socket", &error))?;
         Ok(Step::Return(number.into()))
     }
 }
 
 pub fn socket(call: &mut Call<'_>, domain: i32, kind: i32, protocol: i32) -> Outcome {
+    // No namespace confines these sockets, which lead to the hypervisor.
+    require(domain != libc::AF_VSOCK, libc::EAFNOSUPPORT)?;
     if !call.machine.profile.has_network || ![libc::AF_INET, libc::AF_INET6].contains(&domain) {
         return Ok(Step::Execute);
     }
     let role = match (kind & !FLAGS, protocol) {
         (libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Role::Fresh,
         (libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => Role::Datagrams(VecDeque::new()),
+        // Linux gives an ordinary user these answers.
+        (libc::SOCK_RAW, 1..) => return Err(libc::EPERM),
+        (libc::SOCK_DGRAM, libc::IPPROTO_ICMP | libc::IPPROTO_ICMPV6) => return Err(libc::EACCES),
         _ => return Err(libc::EPROTONOSUPPORT),
     };
 
@@ -74,16 +140,17 @@ pub fn socket(call: &mut Call<'_>, domain: i32, kind: i32, protocol: i32) -> Out
 
 pub fn bind(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> Outcome {
     let (_, Some(id)) = call.socket(number)? else { return Ok(Step::Execute) };
-    call.shared.network.bind(id, addresses::read(call.tracee, address, length)?).map(|()| Step::Return(0))
+    let address = call.address_for(id, address, length)?;
+    call.shared.network.bind(id, address).map(|()| Step::Return(0))
 }
 
 pub fn listen(call: &mut Call<'_>, number: i32, backlog: i32) -> Outcome {
-    let (_, Some(id)) = call.socket(number)? else { return Ok(Step::Execute) };
+    let (_, Some(id)) = call.renewed_socket(number)? else { return Ok(Step::Execute) };
     call.shared.network.listen(id, backlog).map(|()| Step::Return(0))
 }
 
 pub fn connect(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> Outcome {
-    let (end, id) = call.socket(number)?;
+    let (end, id) = call.renewed_socket(number)?;
     let Some(id) = id else {
         let is_unix =
             streams::socket_option(&end.descriptor.file, libc::SO_DOMAIN)[0] == libc::AF_UNIX as u64;
@@ -91,14 +158,19 @@ pub fn connect(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> O
         return if is_full { end.wait_for_room(call) } else { Ok(Step::Execute) };
     };
 
-    let network = &mut call.shared.network;
-    let pending = match addresses::read(call.tracee, address, length)
-        .and_then(|address| network.connect(id, address))
-    {
+    let Some(address) = addresses::read(call.tracee, address, length)? else {
+        call.shared.network.disconnect(id);
+        call.shared.network.deliver_locally(id);
+        return Ok(Step::Return(0));
+    };
+    if call.waited.is_some() && matches!(call.shared.network.existing(id)?.role, Role::Fresh) {
+        return call.fail_with_error(id, &end).and(Err(libc::ECONNABORTED));
+    }
+
+    let address = call.fitting(id, address)?;
+    let pending = match call.shared.network.connect(id, address) {
         Err(libc::EALREADY) if call.waited.is_some() => libc::EINPROGRESS,
         Err(pending @ (libc::EINPROGRESS | libc::EALREADY)) => pending,
-        // This dissolves the association of a UDP socket, as the C library does when it sorts addresses.
-        Err(libc::EAFNOSUPPORT) if network.disconnect(id) => return Ok(Step::Return(0)),
         result => return result.map(|()| Step::Return(0)),
     };
 
@@ -107,19 +179,16 @@ pub fn connect(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> O
     if let Some(stream) = call.shared.network.socket(id).and_then(|socket| socket.stream()) {
         stream.is_awaited = matches!(outcome, Ok(Step::Wait(_)));
     }
+    call.shared.network.deliver_locally(id);
     outcome
 }
 
 pub fn shutdown(call: &mut Call<'_>, number: i32, how: i32) -> Outcome {
     let (_, Some(id)) = call.socket(number)? else { return Ok(Step::Execute) };
     require((libc::SHUT_RD..=libc::SHUT_RDWR).contains(&how), libc::EINVAL)?;
-    match call.shared.network.socket(id).map(|socket| &mut socket.role) {
-        Some(Role::Stream(stream)) => stream.is_shut_down = true,
-        Some(Role::Listening { .. }) if how == libc::SHUT_WR => return Ok(Step::Return(0)),
-        Some(Role::Listening { .. }) => call.shared.network.stop_listening(id),
-        _ => return Err(libc::ENOTCONN),
-    }
-    Ok(Step::Execute)
+    call.shared.network.shut_down(id, how != libc::SHUT_WR, how != libc::SHUT_RD)?;
+    call.shared.network.deliver_locally(id);
+    Ok(Step::Return(0))
 }
 
 pub fn accept(call: &mut Call<'_>, number: i32, address: u64, length: u64) -> Outcome {
@@ -163,7 +232,7 @@ pub fn getsockname(call: &mut Call<'_>, number: i32, address: u64, length: u64) 
     let Some(socket) = call.socket(number)?.1.and_then(|id| call.shared.network.get(id)) else {
         return Ok(Step::Execute);
     };
-    let name = addresses::encode(socket.local.unwrap_or(socket.any_address()), socket.is_ipv6);
+    let name = addresses::encode(socket.local, socket.is_ipv6);
     addresses::write(call.tracee, &name, address, length).map(|()| Step::Return(0))
 }
 

@@ -1,78 +1,115 @@
-//! Sends and receives on the sockets of the network.
+//! Sends and receives on the connections of the network.
 //!
-//! The kernel gives a program the bytes of a connection. The supervisor takes those that it sends, steps in where TCP has another
-//! error than a Unix socket, and moves datagrams.
+//! The supervisor takes the bytes that a program sends. The kernel gives it those that it receives, unless TCP would answer in
+//! another way than a Unix socket.
 
-use super::addresses;
+use super::datagrams;
 use crate::virtual_time::calls::transfer::Transfer;
 use crate::virtual_time::calls::{Call, Outcome, Step, reads, require, writes};
-use crate::virtual_time::network::{Role, Socket, SocketId};
+use crate::virtual_time::network::{Role, SocketId};
 use crate::virtual_time::schedule::thread::Waiting;
-use crate::virtual_time::trace::channel::take_token;
 use crate::virtual_time::trace::streams::has_unread;
 use history::internal::Access;
-
-/// The offsets of fields in `msghdr`.
-const CONTROL_LENGTH: u64 = 40;
-const MESSAGE_FLAGS: u64 = 48;
+use libc::{MSG_OOB, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, POLLIN};
 
 pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     require(!transfer.has(libc::MSG_ERRQUEUE), libc::EAGAIN)?;
-    if call.shared.network.get(id).is_some_and(Socket::is_datagram) {
-        return receive_datagram(call, id, transfer);
+    let socket = call.shared.network.get(id).ok_or(libc::EBADF)?;
+    let stream = match &socket.role {
+        Role::Datagrams(_) => return datagrams::receive(call, id, transfer),
+        Role::Fresh => return call.fail_with_error(id, transfer).and(Err(libc::ENOTCONN)),
+        Role::Listening { .. } => return Err(libc::ENOTCONN),
+        Role::Stream(stream) | Role::Ended(stream) => stream,
+    };
+
+    let is_held_back = stream.connection.settings.low_water > 1
+        || socket.has_ended_reading() && !stream.connection.unread.is_empty();
+    let is_unusual = transfer.has(MSG_TRUNC) || transfer.has(MSG_PEEK) && transfer.has(MSG_WAITALL);
+    if !transfer.has(MSG_OOB) && (is_held_back || is_unusual || socket.error != 0) {
+        return receive_past_channel(call, id, transfer);
     }
-    before_receiving(call, id, transfer)?.map_or_else(|| reads::read_stream(call, transfer), Ok)
+    // An urgent byte makes a Unix socket readable, although a read would block.
+    if stream.connection.urgent_received.is_some() && !transfer.has(MSG_OOB | MSG_WAITALL) {
+        let is_over = call.execute_without_blocking(&[&transfer.descriptor]).is_some();
+        return if is_over { Ok(Step::Execute) } else { transfer.wait(call, POLLIN, 0) };
+    }
+    reads::read_stream(call, transfer)
 }
 
-/// Returns what becomes of a call that reads a connection, unless the kernel has the right answer.
+/// Lets the supervisor answer a read as TCP does.
+fn receive_past_channel(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
+    let (is_peek, before) = (transfer.has(MSG_PEEK), if transfer.has(MSG_PEEK) { 0 } else { call.done() });
+    let has_ended = call.shared.network.existing(id)?.has_ended_reading();
+    let stream = call.shared.network.take_back_output(id, &transfer.descriptor.file).ok_or(libc::ENOTCONN)?;
+    let (settings, has_peer_ended) = (stream.connection.settings, stream.connection.has_peer_ended);
+
+    let unread = &mut stream.connection.unread;
+    let bytes = Vec::from_iter(unread.iter().take(transfer.length() - before).copied());
+    unread.drain(..if is_peek { 0 } else { bytes.len() });
+    if !transfer.has(MSG_TRUNC) {
+        transfer.scatter(call, before, &bytes)?;
+    }
+
+    let (done, most) = (before + bytes.len(), settings.receive_buffer / 2);
+    let enough = transfer.length().min(match transfer.has(MSG_WAITALL) {
+        true if is_peek => most,
+        true => usize::MAX,
+        false => settings.low_water,
+    });
+    // What has arrived before an error can still be read. After the end of the stream, the error is only for writers.
+    if done == 0 && enough > 0 && !has_peer_ended {
+        call.fail_with_error(id, transfer)?;
+    }
+    let outcome = match done >= enough || has_ended || has_peer_ended {
+        true => Ok(Step::Return(done as i64)),
+        false => transfer.wait(call, POLLIN, done),
+    };
+
+    let awaited =
+        matches!(outcome, Ok(Step::Wait(_))).then(|| most.min(enough - if is_peek { 0 } else { done }));
+    call.shared.network.existing(id)?.stream().into_iter().for_each(|stream| stream.awaited = awaited);
+    call.shared.network.serve(id);
+    if let Ok(Step::Return(_)) = outcome {
+        datagrams::describe(call, transfer, &[], &[], 0)?;
+    }
+    outcome
+}
+
+/// Returns what becomes of a call that splices from a connection, unless the kernel has the right answer.
 pub fn before_receiving(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Result<Option<Step>, i32> {
     let socket = call.shared.network.get(id).ok_or(libc::EBADF)?;
     require(!socket.is_datagram(), libc::EINVAL)?;
-    require(matches!(socket.role, Role::Stream(_) | Role::Ended), libc::ENOTCONN)?;
+    let (Role::Stream(stream) | Role::Ended(stream)) = &socket.role else { return Err(libc::ENOTCONN) };
 
-    // What has arrived before an error can still be read. After the end of the stream, the error is only for writers.
+    let is_held_back = socket.has_ended_reading() && !stream.connection.unread.is_empty();
     match socket.error {
-        0 => Ok(None),
+        0 if !is_held_back => Ok(None),
         _ if has_unread(&transfer.descriptor.file) => Ok(None),
-        error if error == libc::EPIPE || call.done() > 0 => Ok(Some(Step::Return(call.done() as i64))),
+        // The channel takes no more bytes. After this error, programs fall back to `read`.
+        _ if is_held_back => Err(libc::EINVAL),
+        _ if stream.connection.has_peer_ended => Ok(Some(Step::Return(0))),
         _ => Err(call.take_error(id, transfer)),
     }
 }
 
-fn receive_datagram(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
-    if let error @ 1.. = call.take_error(id, transfer) {
-        return Err(error);
-    }
-    let Some(Socket { role: Role::Datagrams(queue), is_ipv6, .. }) = call.shared.network.socket(id) else {
-        return Ok(Step::Execute);
-    };
-    let (is_peek, is_ipv6) = (transfer.has(libc::MSG_PEEK), *is_ipv6);
-    let Some((sender, bytes)) = (if is_peek { queue.front().cloned() } else { queue.pop_front() }) else {
-        return transfer.wait(call, libc::POLLIN, 0);
-    };
-    if !is_peek {
-        take_token(&transfer.descriptor.file);
-    }
-
-    let length = bytes.len().min(transfer.length());
-    transfer.scatter(call, 0, &bytes[..length])?;
-    addresses::write(call.tracee, &addresses::encode(sender, is_ipv6), transfer.name[0], transfer.name[1])?;
-    if let Some(message) = transfer.message {
-        call.write_words(message + CONTROL_LENGTH, [0])?;
-        let flags = if length < bytes.len() { libc::MSG_TRUNC } else { 0 };
-        call.write(message + MESSAGE_FLAGS, &flags.to_ne_bytes())?;
-    }
-    Ok(Step::Return(if transfer.has(libc::MSG_TRUNC) { bytes.len() } else { length } as i64))
-}
-
 pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
+    // This is the answer of a machine on which TCP Fast Open is turned off.
+    require(!transfer.has(libc::MSG_FASTOPEN), libc::EOPNOTSUPP)?;
     if let Some(step) = before_sending(call, id, transfer)? {
         return Ok(step);
     }
-    if call.shared.network.get(id).is_some_and(Socket::is_datagram) {
-        return send_datagram(call, id, transfer);
-    }
 
+    let is_datagram = call.shared.network.existing(id)?.is_datagram();
+    let step =
+        if is_datagram { datagrams::send(call, id, transfer) } else { send_bytes(call, id, transfer) }?;
+    if transfer.has(MSG_OOB) && matches!(step, Step::Return(1..)) {
+        call.shared.network.take_all_input(id).into_iter().for_each(|connection| connection.mark_urgent());
+    }
+    call.shared.network.deliver_locally(id);
+    Ok(step)
+}
+
+fn send_bytes(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
     // The Unix socket would be full after a few hundred writes, and would report new room after each.
     let mut done = call.done();
     while let room @ 1.. = call.shared.network.room(id) {
@@ -86,14 +123,7 @@ pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
 
     // The rest fills that socket, so that it is no longer writable.
     call.shared.network.expect_input(id);
-    writes::write_rest(call, transfer, done).inspect_err(|error| raise(call, *error, transfer))
-}
-
-/// Sends the signal that comes with an error.
-fn raise(call: &Call<'_>, error: i32, transfer: &Transfer) {
-    if error == libc::EPIPE && !transfer.has(libc::MSG_NOSIGNAL) {
-        call.tracee.signal_thread(call.thread.leader, libc::SIGPIPE);
-    }
+    writes::write_rest(call, transfer, done)
 }
 
 /// Returns what becomes of a call that sends, unless it can move its bytes.
@@ -101,25 +131,24 @@ pub fn before_sending(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) ->
     let network = &call.shared.network;
     let socket = network.get(id).ok_or(libc::EBADF)?;
     let peer = socket.peer.filter(|_| call.waited.is_none() && network.other_machine(socket).is_some());
-    let is_unconnected = matches!(socket.role, Role::Fresh | Role::Listening { .. });
-    let is_connecting = matches!(&socket.role, Role::Stream(stream) if !stream.connection.is_open());
     if peer.is_some_and(|peer| call.reaches(Access::Send, |_| Some(peer.to_string()))) {
         return Ok(Some(Step::Wait(Waiting::CrashPoint)));
     }
 
-    let error = match if call.done() == 0 { call.take_error(id, transfer) } else { 0 } {
-        0 if is_unconnected => libc::EPIPE,
-        0 if is_connecting => return transfer.wait(call, libc::POLLOUT, 0).map(Some),
-        0 => return Ok(None),
-        error => error,
-    };
-    raise(call, error, transfer);
-    Err(error)
-}
+    let socket = call.shared.network.get(id).ok_or(libc::EBADF)?;
+    match &socket.role {
+        Role::Datagrams(_) => return Ok(None),
+        Role::Stream(stream) if !stream.connection.is_open() => {
+            return transfer.wait(call, libc::POLLOUT, 0).map(Some);
+        }
+        Role::Stream(_) if !socket.has_ended_writing() => return Ok(None),
+        _ if call.done() > 0 => return Ok(Some(Step::Return(call.done() as i64))),
+        _ => {}
+    }
 
-fn send_datagram(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
-    let [name, length] = transfer.name;
-    let to = (name != 0).then(|| addresses::read(call.tracee, name, length)).transpose()?;
-    let bytes = transfer.gather(call, 0)?;
-    call.shared.network.send_datagram(id, to, bytes).map(|()| Step::Return(transfer.length() as i64))
+    let error = call.fail_with_error(id, transfer).err().unwrap_or(libc::EPIPE);
+    if error == libc::EPIPE && !transfer.has(libc::MSG_NOSIGNAL) {
+        call.tracee.signal_thread(call.thread.leader, libc::SIGPIPE);
+    }
+    Err(error)
 }

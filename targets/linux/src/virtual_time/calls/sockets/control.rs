@@ -1,0 +1,129 @@
+//! The control messages of datagrams (cmsg(3), ip(7), ipv6(7)).
+
+use super::addresses;
+use crate::virtual_time::calls::{Call, require};
+use crate::virtual_time::network::{Datagram, Envelope, Socket};
+use crate::virtual_time::schedule::clock::SECOND;
+use libc::{EINVAL, IPPROTO_IP, IPPROTO_IPV6, SOL_SOCKET};
+use std::net::IpAddr;
+
+/// The level, the type and the data of a message.
+pub type Message = (i32, i32, Vec<u8>);
+
+/// The size of `cmsghdr`, and the offset of `msg_controllen` in `msghdr`.
+const HEADER: usize = 16;
+const LENGTH: u64 = 40;
+/// The default of `optmem_max`.
+const LONGEST: u64 = 128 << 10;
+/// The index of the loopback device, which has all addresses of a machine.
+const DEVICE: [u8; 4] = 1i32.to_ne_bytes();
+
+/// Returns the messages that the options of a socket request, in the order of Linux. `arrived` is a time of day.
+pub fn requested(socket: &Socket, datagram: &Datagram, arrived: u64) -> Vec<Message> {
+    let mut messages = Vec::new();
+    let mut offer = |level, option, kind, parts: &[&[u8]]| {
+        messages.extend((socket.option(level, option) != 0).then(|| (level, kind, parts.concat())));
+    };
+    for (name, unit) in [(libc::SO_TIMESTAMP, 1_000), (libc::SO_TIMESTAMPNS, 1)] {
+        offer(
+            SOL_SOCKET,
+            name,
+            name,
+            &[&(arrived / SECOND).to_ne_bytes(), &(arrived % SECOND / unit).to_ne_bytes()],
+        );
+    }
+
+    let [hops, class] = [datagram.hop_limit, datagram.traffic_class].map(|it| i32::from(it).to_ne_bytes());
+    let receiver = addresses::encode(datagram.to, false);
+    match datagram.to.ip() {
+        IpAddr::V4(ip) => {
+            offer(
+                IPPROTO_IPV6,
+                libc::IPV6_RECVPKTINFO,
+                libc::IPV6_PKTINFO,
+                &[&ip.to_ipv6_mapped().octets(), &DEVICE],
+            );
+            offer(IPPROTO_IP, libc::IP_PKTINFO, libc::IP_PKTINFO, &[&DEVICE, &ip.octets(), &ip.octets()]);
+            offer(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hops]);
+            offer(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&[datagram.traffic_class]]);
+            offer(IPPROTO_IP, libc::IP_RECVORIGDSTADDR, libc::IP_ORIGDSTADDR, &[&receiver]);
+        }
+        IpAddr::V6(ip) => {
+            offer(IPPROTO_IPV6, libc::IPV6_RECVPKTINFO, libc::IPV6_PKTINFO, &[&ip.octets(), &DEVICE]);
+            offer(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hops]);
+            offer(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
+            offer(IPPROTO_IPV6, libc::IPV6_RECVORIGDSTADDR, libc::IPV6_ORIGDSTADDR, &[&receiver]);
+        }
+    }
+    messages
+}
+
+/// Writes as much of the messages as fits into the buffer of the `msghdr` at `header`. Returns `MSG_CTRUNC` or 0.
+pub fn write(
+    call: &Call<'_>,
+    header: u64,
+    [address, room]: [u64; 2],
+    messages: &[Message],
+) -> Result<i32, i32> {
+    let (mut bytes, mut flags, room) = (Vec::new(), 0, if address == 0 { 0 } else { room as usize });
+    for (level, kind, data) in messages {
+        let length = (HEADER + data.len()).min(room - bytes.len());
+        if length < HEADER + data.len() {
+            flags = libc::MSG_CTRUNC;
+        }
+        if let Some(fitting) = length.checked_sub(HEADER) {
+            bytes.extend(
+                [&length.to_ne_bytes()[..], &level.to_ne_bytes(), &kind.to_ne_bytes(), &data[..fitting]]
+                    .concat(),
+            );
+            bytes.resize(bytes.len().next_multiple_of(8).min(room), 0);
+        }
+    }
+
+    if !bytes.is_empty() {
+        call.write(address, &bytes)?;
+    }
+    call.write_words(header + LENGTH, [bytes.len() as u64]).map(|()| flags)
+}
+
+/// Returns what the messages in a buffer choose for a datagram that is sent.
+pub fn read(call: &Call<'_>, [address, length]: [u64; 2]) -> Result<Envelope, i32> {
+    require(length <= LONGEST, libc::ENOBUFS)?;
+    let bytes = if length == 0 {
+        Vec::new()
+    } else {
+        call.tracee.bytes(address, length as usize).ok_or(libc::EFAULT)?
+    };
+
+    let (mut envelope, mut rest) = (Envelope::default(), &bytes[..]);
+    while rest.len() >= HEADER {
+        let length = usize::from_ne_bytes(field(rest, 0)?);
+        let data = rest.get(HEADER..length).ok_or(EINVAL)?;
+        match (i32::from_ne_bytes(field(rest, 8)?), i32::from_ne_bytes(field(rest, 12)?)) {
+            (IPPROTO_IP, libc::IP_PKTINFO) => envelope.from = Some(field::<4>(data, 4)?.into()),
+            (IPPROTO_IP, libc::IP_TTL) => envelope.hop_limit = byte(data, 1)?,
+            (IPPROTO_IP, libc::IP_TOS) if data.len() == 1 => envelope.traffic_class = Some(data[0]),
+            (IPPROTO_IP, libc::IP_TOS) => envelope.traffic_class = byte(data, 0)?,
+            (IPPROTO_IPV6, libc::IPV6_PKTINFO) => {
+                envelope.from = Some(IpAddr::from(field::<16>(data, 0)?).to_canonical())
+            }
+            (IPPROTO_IPV6, libc::IPV6_HOPLIMIT) => envelope.hop_limit = byte(data, -1)?,
+            (IPPROTO_IPV6, libc::IPV6_TCLASS) => envelope.traffic_class = byte(data, -1)?,
+            (IPPROTO_IPV6, libc::IPV6_DONTFRAG) => {}
+            (IPPROTO_IP | IPPROTO_IPV6 | libc::IPPROTO_UDP, _) => return Err(EINVAL),
+            _ => {}
+        }
+        rest = rest.get(length.next_multiple_of(8)..).unwrap_or_default();
+    }
+    Ok(envelope)
+}
+
+fn field<const N: usize>(bytes: &[u8], offset: usize) -> Result<[u8; N], i32> {
+    bytes.get(offset..).and_then(<[u8]>::first_chunk).copied().ok_or(EINVAL)
+}
+
+/// Reads an integer from `least` to 255. With -1, the option of the socket decides.
+fn byte(data: &[u8], least: i32) -> Result<Option<u8>, i32> {
+    let value = i32::from_ne_bytes(data.try_into().map_err(|_| EINVAL)?);
+    require((least..=255).contains(&value), EINVAL).map(|()| u8::try_from(value).ok())
+}

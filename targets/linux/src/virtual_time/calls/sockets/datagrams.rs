@@ -1,0 +1,67 @@
+//! Sends and receives datagrams. The channel of their socket has only a token for each, which makes it readable.
+
+use super::addresses;
+use super::control::{self, Message};
+use crate::virtual_time::calls::transfer::Transfer;
+use crate::virtual_time::calls::{Call, Outcome, Step, require};
+use crate::virtual_time::network::{Envelope, Role, SocketId};
+use crate::virtual_time::trace::channel::take_token;
+
+/// The offset of `msg_flags` in `msghdr`.
+const FLAGS: u64 = 48;
+
+pub fn receive(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
+    call.fail_with_error(id, transfer)?;
+    let (is_peek, now) = (transfer.has(libc::MSG_PEEK), call.shared.network.now);
+    let socket = call.shared.network.existing(id)?;
+    let Role::Datagrams(queue) = &mut socket.role else { return Ok(Step::Execute) };
+    let Some(datagram) = (if is_peek { queue.front().cloned() } else { queue.pop_front() }) else {
+        return match socket.has_ended_reading() && transfer.may_wait() {
+            true => describe(call, transfer, &[], &[], 0).map(|()| Step::Return(0)),
+            false => transfer.wait(call, libc::POLLIN, 0),
+        };
+    };
+    if !is_peek {
+        take_token(&transfer.descriptor.file);
+    }
+
+    let arrived = call.scheduler.time_of_day().saturating_sub(now - datagram.arrived);
+    let messages = control::requested(socket, &datagram, arrived);
+    let sender = addresses::encode(datagram.from, socket.is_ipv6);
+    let (whole, length) = (datagram.bytes.len(), datagram.bytes.len().min(transfer.length()));
+
+    transfer.scatter(call, 0, &datagram.bytes[..length])?;
+    describe(call, transfer, &sender, &messages, if length < whole { libc::MSG_TRUNC } else { 0 })?;
+    Ok(Step::Return(if transfer.has(libc::MSG_TRUNC) { whole } else { length } as i64))
+}
+
+/// Writes what a call that receives returns beside its bytes.
+pub fn describe(
+    call: &Call<'_>,
+    transfer: &Transfer,
+    sender: &[u8],
+    messages: &[Message],
+    flags: i32,
+) -> Result<(), i32> {
+    addresses::write(call.tracee, sender, transfer.name[0], transfer.name[1])?;
+    let Some(header) = transfer.message else { return Ok(()) };
+    let flags = flags | control::write(call, header, transfer.control, messages)?;
+    call.write(header + FLAGS, &flags.to_ne_bytes())
+}
+
+pub fn send(call: &mut Call<'_>, id: SocketId, transfer: &Transfer) -> Outcome {
+    require(!transfer.has(libc::MSG_OOB), libc::EOPNOTSUPP)?;
+    if transfer.has(libc::MSG_MORE) {
+        call.note_difference("MSG_MORE does not join datagrams in the simulator");
+    }
+    let [name, length] = transfer.name;
+    let to = (name != 0).then(|| call.address_for(id, name, length)).transpose()?;
+    let (envelope, bytes) =
+        (Envelope { to, ..control::read(call, transfer.control)? }, transfer.gather(call, 0)?);
+    let datagram = call.shared.network.datagram(id, &envelope, bytes)?;
+
+    call.fail_with_error(id, transfer)?;
+    require(!call.shared.network.existing(id)?.has_ended_writing(), libc::EPIPE)?;
+    call.shared.network.send_datagram(id, datagram);
+    Ok(Step::Return(transfer.length() as i64))
+}
