@@ -11,7 +11,7 @@ mod local;
 pub(crate) mod netns;
 pub(crate) mod nodes;
 pub(crate) mod sim;
-mod sim_servers;
+pub(crate) mod sim_servers;
 pub(crate) mod ssh;
 pub(crate) mod vm;
 

@@ -86,6 +86,7 @@ impl PreparedTest {
                 ]
             },
             has_command: !spec.command.is_empty(),
+            is_one_of_many: !self.becomes_latest,
             seed: self.assembly.seed,
             processors: spec.processors.unwrap_or(1),
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),

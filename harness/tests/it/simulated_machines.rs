@@ -157,3 +157,113 @@ fn the_seed_draws_the_processors_and_a_replay_keeps_them() {
     assert!(ended.err.contains("processors: 3 on each node"), "{}", ended.transcript());
     assert_eq!((recorded(), latest_digest(&site.path("project/store"))), ("3".to_owned(), digest));
 }
+
+/// Returns the key `setup` with a script.
+fn setup(script: &str) -> String {
+    format!("setup = ['sh', '-c', '''{script}''']")
+}
+
+/// Prints some random bytes.
+const RANDOM: &str = "od -An -N8 -tx8 /dev/urandom";
+
+/// Runs a command, and counts how often the file `long` is opened. Each time gives two events of 16 bytes, with its closing.
+const COUNT_OPENS: &str = "import ctypes, os, subprocess, sys
+libc = ctypes.CDLL(None)
+events = libc.inotify_init1(os.O_NONBLOCK)
+libc.inotify_add_watch(events, b'long', 0x30)
+subprocess.run(sys.argv[1:])
+print(len(os.read(events, 4096)) // 32, file=open('opens', 'w'))";
+
+#[test]
+#[ignore = "real: needs root, Python and namespaces"]
+fn a_sweep_runs_a_setup_once_for_each_input_and_its_runs_are_those_of_single_tests() {
+    let site = Site::new("/tmp", USERS[1]);
+    // Only the setup itself opens a file that is so long.
+    site.write("project/long", &" ".repeat(2 << 20));
+    site.write("count.py", COUNT_OPENS);
+
+    let made = format!(
+        ": <long; cp input {{{{ data }}}}; echo left >/tmp/left; cd {{{{ data }}}}; mkdir a; {RANDOM} >a/id
+        chmod 500 a/id; ln -s a/id link; echo printed; sleep 0.3"
+    );
+    let start = format!(
+        "echo second >input; exec >>out; cd {{{{ data }}}}
+        echo $(cat input /tmp/left; stat -c %a a/id; grep printed ../node.log; cat link; stat -c '%y %z' a a/id; date +%s%N; {RANDOM})"
+    );
+    site.define(&start, &setup(&made));
+    site.write("project/input", "first\n");
+    site.write("project/plan.json", r#"[["0s", "crash:lost:n1"], ["100ms", "repair:crash"]]"#);
+
+    let options = "--nodes 1 --plan plan.json --time-limit 2s";
+    site.run(&format!(
+        "python3 ../count.py ../tribunal sweep a.toml --seeds 4 --jobs 1 -- --on sim {options}"
+    ));
+    let out = site.read("project/out");
+    let count = |text: &str| out.lines().filter(|line| line.starts_with(text)).count();
+    let lines = ["first left 500 printed", "first 500", "second left 500 printed", "second 500"];
+    assert_eq!(lines.map(count), [1, 1, 3, 3], "{out}");
+    assert_eq!(site.read("project/opens"), "2\n");
+
+    site.write("project/out", "");
+    site.test(&format!("{options} --seed 3"));
+    assert!(out.contains(&site.read("project/out")), "{out}{}", site.read("project/out"));
+}
+
+#[test]
+#[ignore = "real: needs root, Perl and namespaces"]
+fn a_setup_with_other_effects_than_files_of_its_node_has_them_once() {
+    let listens = "perl -MIO::Socket -e 'print {IO::Socket::INET->new(LocalPort => 7000, Listen => 1)->accept} qq(yes\\n)'";
+    let site = Site::new("/var/tmp", 0);
+
+    // The setups of two nodes, and the start of the second.
+    for (first, second, start) in [
+        ("", "echo yes >>out", ""),
+        ("", "ln -s $PWD/out {{ data }}/link; echo yes >>{{ data }}/link", ""),
+        ("", "chmod +x token", "test -x token && echo yes"),
+        ("", "echo yes >SITE/private/new", "cat SITE/private/new"),
+        ("", "(sleep 0.2; echo yes >/tmp/late) &", "sleep 0.4; cat /tmp/late"),
+        ("", "ipcmk -M 1", "ipcrm -m 0 && echo yes"),
+        ("", "cd {{ data }}; touch a; ln a b", "cd {{ data }}; echo yes >a; cat b"),
+        ("", "rmdir $TMPDIR", "test -d $TMPDIR || echo yes"),
+        ("echo yes >{{ data }}/a", "sleep 1; cp {{ dir }}/../n1/data/a /tmp", "cat /tmp/a"),
+        ("sleep 0.5; echo yes >token", "sleep 1; cp token /tmp", "cat /tmp/token"),
+        (listens, "sleep 1; bash -c 'cat </dev/tcp/10.77.0.1/7000' >/tmp/a", "cat /tmp/a"),
+    ] {
+        let by_node = |first: &str, second: &str| {
+            format!("if [ $HOSTNAME = n1 ]; then {first}\n:; else {second}\n:; fi")
+        };
+        site.define(&format!("{} >>out", by_node("", start)), &setup(&by_node(first, second)));
+        site.write("project/token", "stale\n");
+        site.write("project/out", "");
+
+        site.test("--nodes 2 --nemesis none --time-limit 1s");
+        assert_eq!(site.read("project/out"), "yes\n", "{second}");
+    }
+}
+
+#[test]
+#[ignore = "real: needs root, Redis and namespaces"]
+fn the_end_of_a_plan_does_not_change_what_comes_before() {
+    let site = Site::new("/tmp", 0);
+    let beginning = |last: &str| {
+        let plan = format!(r#"[["200ms", "kill:n2"], ["400ms", "repair:kill"], ["1500ms", "{last}"]]"#);
+        site.write("project/plan.json", &plan);
+        site.run(
+            "../tribunal test redis --on sim --nodes 2 --seed 1 --rate 30 --time-limit 2s --plan plan.json",
+        );
+        Vec::from_iter(site.read("project/store/latest/history.jsonl").lines().take(50).map(str::to_owned))
+    };
+
+    let expected = beginning("pause:n1");
+    for last in [
+        "crash:n1",
+        "disk:slow:n1",
+        "clock:n1",
+        "kill:n1@before-sync",
+        "partition",
+        "connection",
+        "damage:n1",
+    ] {
+        assert_eq!(beginning(last), expected, "{last}");
+    }
+}

@@ -53,6 +53,8 @@ pub struct Task<'t> {
     pub arguments: &'t dyn Fn(String) -> Vec<String>,
     /// Whether it has a command of the user, which runs in the working directory of this process.
     pub has_command: bool,
+    /// Whether this process runs many similar tests, as for `shrink`.
+    pub is_one_of_many: bool,
     /// The seed of all randomness inside.
     pub seed: u64,
     /// How many processors each node sees, if the enclosure can choose that.

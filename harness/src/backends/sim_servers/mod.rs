@@ -2,7 +2,10 @@
 
 mod environment;
 mod paths;
+mod setups;
 mod world;
+
+pub use setups::share_setups;
 
 use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
@@ -39,8 +42,10 @@ impl Backend for Servers {
     }
 
     fn create(&self, request: &Request<'_>) -> Result<Deployed, HarnessError> {
+        // If the start of the cluster depended on the faults, the end of a plan would change the beginning of its run.
+        let uniform = Request { lossy_disks: true, clock_faults: false, ..request.clone() };
         let cluster =
-            processes::cluster(request, program::find()?, StartedBy::Tribunal, SimulatedCluster::new)?;
+            processes::cluster(&uniform, program::find()?, StartedBy::Tribunal, SimulatedCluster::new)?;
         if is_inside() {
             return Ok(Deployed::Cluster(cluster));
         }
@@ -61,6 +66,7 @@ impl Backend for Servers {
             home,
             text,
             shared: paths::shared(&shared)?,
+            has_plain_disks: !request.lossy_disks,
             abilities,
             named_faults,
         })))

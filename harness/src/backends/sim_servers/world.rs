@@ -1,6 +1,6 @@
 //! A world in virtual time as the enclosure of a test.
 
-use super::{environment, paths};
+use super::{environment, paths, setups};
 use crate::backends::Target;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::backends::nodes::program;
@@ -30,6 +30,8 @@ pub struct Plan {
     pub text: String,
     /// The other directories that nodes share with this machine.
     pub shared: Vec<PathBuf>,
+    /// Whether no fault needs disks that can lose data.
+    pub has_plain_disks: bool,
     pub abilities: Abilities,
     pub named_faults: NamedFaults,
 }
@@ -99,6 +101,8 @@ impl Enclosure for Plan {
             epoch: maelstrom::EPOCH_NS as u64,
             control_port: SimulatedPlatform::CONTROL_PORT,
             processors: task.processors,
+            has_plain_disks: self.has_plain_disks,
+            setups: setups::inherited().or_else(|| task.is_one_of_many.then(setups::own)?),
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();

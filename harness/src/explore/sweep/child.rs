@@ -1,5 +1,6 @@
 //! Runs one test of a sweep in another process of this program, and reads its result.
 
+use crate::backends::sim_servers::share_setups;
 use crate::check::reach::Reach;
 use crate::run::program;
 use crate::spec::{TestSpec, command, passwords};
@@ -69,6 +70,7 @@ pub fn execute(spec: &TestSpec, stop: &AtomicBool) -> Result<Ended, HarnessError
 /// # Errors
 /// If the process cannot be started, or its output cannot be read.
 pub(in crate::explore) fn run_until_stopped(command: &mut Command, stop: &AtomicBool) -> io::Result<Output> {
+    share_setups(command);
     // This thread stays until the process has ended.
     linux::process::signal_on_parent_exit(command, STOP_SIGNAL);
     let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

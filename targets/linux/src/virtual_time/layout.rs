@@ -41,6 +41,10 @@ pub struct Layout {
     pub control_port: u16,
     /// How many processors a node sees; 0 counts as 1.
     pub processors: u32,
+    /// Whether no fault will need disks that can lose data. Requests to mount them then do nothing, which saves time.
+    pub has_plain_disks: bool,
+    /// The file, empty at first, in which several worlds keep the results of setups for each other.
+    pub setups: Option<PathBuf>,
 }
 
 impl Layout {

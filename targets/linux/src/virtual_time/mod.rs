@@ -26,6 +26,8 @@ mod sandbox;
 #[cfg(target_arch = "x86_64")]
 mod schedule;
 #[cfg(target_arch = "x86_64")]
+mod setups;
+#[cfg(target_arch = "x86_64")]
 mod storage;
 #[cfg(target_arch = "x86_64")]
 mod supervisor;
@@ -50,7 +52,7 @@ pub use {sandbox::Sandbox, supervisor::Supervisor};
 pub mod internal {
     pub use super::layout::{HOME, Layout, PROGRAM, PROJECT, REVISION, RUN};
     pub use super::requests::{
-        Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, TracedPacket, address_of,
+        Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,
     };
     #[cfg(not(target_arch = "x86_64"))]
     pub use super::unsupported::{Disks, World};

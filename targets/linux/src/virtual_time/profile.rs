@@ -7,6 +7,8 @@ pub struct Profile {
     pub has_network: bool,
     /// Whether its files may be on a disk that can fail and lose data.
     pub has_disks: bool,
+    /// Whether it rehearses a setup, so that all calls with paths must stop.
+    pub is_rehearsal: bool,
     /// How many processors it seems to have, from 1 to 64.
     pub processors: u32,
     /// Whether short sleeps last longer than they must.
@@ -28,6 +30,7 @@ impl Profile {
     pub const PROGRAM: Profile = Profile {
         has_network: false,
         has_disks: false,
+        is_rehearsal: false,
         processors: 1,
         has_timer_slack: false,
         prefers_first_thread: false,

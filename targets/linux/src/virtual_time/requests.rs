@@ -86,6 +86,19 @@ pub struct TracedPacket {
     pub kind: String,
 }
 
+/// The command that prepares a node for its first start.
+#[derive(Debug, Clone, Hash, Serialize, Deserialize)]
+pub struct Setup {
+    /// The program and its arguments.
+    pub command: Vec<OsString>,
+    /// Its variables. Of two with the same name, the later one counts.
+    pub environment: Vec<(OsString, OsString)>,
+    /// Its working directory.
+    pub directory: PathBuf,
+    /// The directory of the node. Its disk must still be empty.
+    pub node_directory: PathBuf,
+}
+
 /// A request. Paths are those inside the world. Its answer is [`Answer::Done`] unless another one is named.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the documentation of each variant explains its fields")]
@@ -147,6 +160,9 @@ pub enum Request {
     Services,
     /// Makes all later random choices with another seed.
     Reseed(u64),
+    /// The only request of a node: gives it what a setup makes, for which it has waited so long. The answer may also be
+    /// [`Answer::SetUpAfter`] or [`Answer::NotSetUp`].
+    SetUp(Setup, Duration),
 }
 
 /// The result of a request that has succeeded.
@@ -182,6 +198,10 @@ pub enum Answer {
     Disk(DiskCounters),
     /// The calls at which nodes were stopped.
     Reached(Vec<Reached>),
+    /// The setup takes so long. The node must wait, and send its request again.
+    SetUpAfter(Duration),
+    /// The node must run the setup itself.
+    NotSetUp,
 }
 
 impl Request {

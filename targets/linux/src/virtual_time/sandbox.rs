@@ -27,7 +27,7 @@ pub struct Sandbox {
     pub(super) is_stirred: bool,
     streams: Streams,
     polled: Vec<libc::pollfd>,
-    init: Tracee,
+    pub(super) init: Tracee,
     failure: PipeReader,
     tracer: Rc<Tracer>,
 }

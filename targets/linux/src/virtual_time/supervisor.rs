@@ -51,6 +51,11 @@ impl Supervisor {
         Ok(Supervisor { tracer: Rc::new(tracer), not_isolated: None, shared: None })
     }
 
+    /// Returns another supervisor for the same thread.
+    pub(super) fn sibling(&self) -> Supervisor {
+        Supervisor { tracer: Rc::clone(&self.tracer), not_isolated: None, shared: None }
+    }
+
     /// Starts a program, which does nothing before [`Sandbox::run`]. `rng` gives it random bytes, and orders its threads.
     ///
     /// # Errors

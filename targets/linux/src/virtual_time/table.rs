@@ -9,6 +9,7 @@ use super::calls::{
     signals, splices, system, time, timers, writes,
 };
 use super::profile::Profile;
+use super::setups::footprint;
 use super::trace::filter::{self, Stops};
 use Stops::{WithBits, WithValues, WithoutBits};
 
@@ -36,8 +37,9 @@ pub struct Row {
     pub is_visible: bool,
     /// Whether it makes no descriptor ready, so that none need be polled after it.
     pub is_quiet: bool,
+    /// Whether it stops only if disks can lose data. That stop must leave no trace, or a late power cut would change the whole run.
+    pub needs_disks: bool,
     stops: Stops,
-    needs_disks: bool,
 }
 
 impl Row {
@@ -60,7 +62,7 @@ impl Row {
     }
 
     const fn only_with_disks(self) -> Row {
-        Row { needs_disks: true, ..self }
+        Row { needs_disks: true, is_quiet: true, ..self }
     }
 }
 
@@ -74,9 +76,11 @@ pub fn name(number: i64) -> String {
 
 /// Returns the seccomp filter of a sandbox.
 pub fn filter(profile: &Profile) -> Vec<libc::sock_filter> {
-    filter::compile(
-        ROWS.iter().map(|row| if row.needs_disks && !profile.has_disks { Stops::Never } else { row.stops }),
-    )
+    filter::compile((0..).zip(&ROWS).map(|(number, row)| match row.stops {
+        _ if profile.is_rehearsal && footprint::follows(number) => Stops::Always,
+        _ if row.needs_disks && !profile.has_disks => Stops::Never,
+        stops => stops,
+    }))
 }
 
 const ABSENT: Row = Row::new(Policy::Absent);

@@ -269,8 +269,14 @@ impl Turn<'_> {
 
     fn enter_call(&mut self) -> Next {
         let (scheduler, thread) = (&mut *self.scheduler, &mut *self.thread);
-        let number = thread.call.insert(SystemCall::of(thread.tracee)).number();
-        thread.stops.1 += 1;
+        let call = thread.call.insert(SystemCall::of(thread.tracee));
+        let number = call.number();
+        thread.stops.1 += u32::from(!table::row(number).needs_disks);
+
+        if self.machine.footprint.as_mut().is_some_and(|it| !it.admits(thread.tracee, call)) {
+            scheduler.obstacle = Some("the setup needs its true node".to_owned());
+            return Next::Waits;
+        }
 
         // The first process of a machine is Tribunal's own.
         if thread.leader == scheduler.first || !table::row(number).is_visible {

@@ -7,6 +7,7 @@
 mod journal;
 mod members;
 mod names;
+mod simulated_setup;
 mod unit;
 mod user;
 
@@ -294,14 +295,7 @@ impl NodeSpec {
             .map_err(|error| format!("cannot create {}: {error}", temporary.display()))?;
         self.change_owner(process, &temporary)?;
         if first && !process.setup.is_empty() {
-            let status = self.command(process, &process.setup)?.status();
-            let status = status.map_err(|error| self.start_error(process, &process.setup[0], &error))?;
-            if !status.success() {
-                return Err(format!(
-                    "the command `{}` failed: {status}",
-                    if self.variables.settings.contains_key(RESTORES) { "restore" } else { "setup" }
-                ));
-            }
+            self.set_up(process)?;
         }
         // A system is installed long before the power fails.
         if is_changed {
@@ -318,6 +312,21 @@ impl NodeSpec {
         self.command(process, command)?
             .spawn()
             .map_err(|error| self.start_error(process, &command[0], &error))
+    }
+
+    /// Runs the setup of a process.
+    fn set_up(&self, process: &Process) -> Result<(), String> {
+        let mut command = self.command(process, &process.setup)?;
+        // The setup of a later process may need the earlier ones.
+        let is_alone = self.processes.first().is_some_and(|first| std::ptr::eq(first, process));
+        if is_inside() && is_alone && simulated_setup::delegate(&command, &self.variables)? {
+            return Ok(());
+        }
+
+        let status =
+            command.status().map_err(|error| self.start_error(process, &process.setup[0], &error))?;
+        let key = if self.variables.settings.contains_key(RESTORES) { "restore" } else { "setup" };
+        if status.success() { Ok(()) } else { Err(format!("the command `{key}` failed: {status}")) }
     }
 
     /// Returns the unit by which systemd runs a process, if it does.

@@ -98,10 +98,17 @@ impl Mirror {
         Ok(mirror)
     }
 
+    /// Takes over what was put into the empty disk without a traced call.
+    pub fn adopt_all(&mut self) -> io::Result<()> {
+        self.adopt(ROOT, &self.ordinary.clone())
+    }
+
     /// Gives a twin to all that the ordinary directory with this number contains.
     fn adopt(&mut self, directory: u64, path: &Path) -> io::Result<()> {
-        for entry in fs::read_dir(path)? {
-            let entry = entry?;
+        // The real order differs between file systems, and would decide the numbers.
+        let mut entries = fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()?;
+        entries.sort_by_cached_key(fs::DirEntry::file_name);
+        for entry in entries {
             let (name, path, metadata) = (entry.file_name(), entry.path(), entry.metadata()?);
             if let Some(number) = self.number(id_of(&metadata)) {
                 self.volume.link(number, directory, &name)?;

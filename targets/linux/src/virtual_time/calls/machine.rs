@@ -5,6 +5,7 @@ use super::async_io::AsyncIo;
 use crate::disk::internal::FileId;
 use crate::virtual_time::profile::Profile;
 use crate::virtual_time::requests::Host;
+use crate::virtual_time::setups::footprint::Footprint;
 use crate::virtual_time::trace::tracee::Tracee;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +29,8 @@ pub struct Machine {
     /// Why a seed may not repeat its programs, and the differences from Linux that they have met.
     pub inexact: Option<String>,
     pub differences: BTreeSet<String>,
+    /// What its program has used, if that is the rehearsal of a setup.
+    pub footprint: Option<Footprint>,
     pub(super) async_io: AsyncIo,
     /// The files of disks that are mapped and could be made writable, by the beginnings of their mappings, with the ends.
     pub(super) protected: BTreeMap<(u64, FileId), u64>,
@@ -46,6 +49,7 @@ impl Machine {
             watches_files: false,
             inexact: None,
             differences: BTreeSet::new(),
+            footprint: None,
             async_io: AsyncIo::default(),
             protected: BTreeMap::new(),
         }

@@ -91,9 +91,10 @@ pub fn rseq(_: &mut Call<'_>) -> Outcome {
     Err(libc::ENOSYS)
 }
 
-/// Passes a request of the controller on to its world.
+/// Passes a request of Tribunal on to its world. On a node, that is only the first process.
 pub fn request(call: &mut Call<'_>, text: u64, length: u64) -> Outcome {
-    require(call.machine.profile.has_network && call.machine.host == CONTROLLER, libc::ENOSYS)?;
+    let is_own = call.machine.host == CONTROLLER || call.thread.leader == call.scheduler.first;
+    require(call.machine.profile.has_network && is_own, libc::ENOSYS)?;
     match call.waited {
         Some(Waiting::Answer(Some(result))) => return Ok(Step::Return(result)),
         Some(_) => {}

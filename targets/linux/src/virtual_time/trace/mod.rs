@@ -16,4 +16,4 @@ pub mod system_call;
 pub mod tracee;
 pub mod tracer;
 pub mod vdso;
-mod view;
+pub mod view;

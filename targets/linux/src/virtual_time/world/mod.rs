@@ -2,9 +2,12 @@
 //!
 //! The first machine is the controller. Its program starts those of the others, and injects their faults, by [`Request`]s.
 
+mod rehearsal;
+
 use super::calls::{Machine, Shared};
 use super::profile::Profile;
 use super::schedule::order::Delays;
+use super::setups::record::Record;
 use super::trace::launch::Interior;
 use super::trace::node_view::Installation;
 use super::trace::tracee::Tracee;
@@ -16,6 +19,7 @@ use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_o
 use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
 use crate::world_mark::VARIABLE;
 use history::Rng;
+use rehearsal::PendingSetup;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -42,6 +46,9 @@ const STEPS: usize = 256;
 #[derive(Debug)]
 pub struct World {
     hosts: BTreeMap<Host, HostState>,
+    /// The machine with whose program the world ends: the controller, or the only node of a rehearsal.
+    main: Host,
+    pending_setup: Option<PendingSetup>,
     installations: BTreeMap<Host, RefCell<Installation>>,
     shared: Rc<RefCell<Shared>>,
     layout: Layout,
@@ -73,6 +80,9 @@ struct HostState {
     /// How often it has lost its power, and when the first program after that has begun.
     boots: u64,
     booted: Option<u64>,
+    /// Whether no other program has run on it, and the setup for which that one waits.
+    is_first_program: bool,
+    setup: Option<Record>,
     /// How its last program has ended, and the thread of the controller that waits for that.
     exit: Option<i32>,
     waiter: Option<Tracee>,
@@ -95,8 +105,16 @@ impl World {
     /// If this machine does not allow it: why.
     pub fn start(layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
         allow_all_descriptors();
-        let mut world = World {
+        let mut world = World::new(layout, CONTROLLER, Supervisor::new()?, rng)?;
+        world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
+        Ok(world)
+    }
+
+    fn new(layout: Layout, main: Host, supervisor: Supervisor, rng: Rng) -> Result<World, String> {
+        Ok(World {
             hosts: BTreeMap::new(),
+            main,
+            pending_setup: None,
             installations: BTreeMap::new(),
             shared: Shared::new(layout.control_port, &rng)?,
             layout,
@@ -106,10 +124,8 @@ impl World {
             harsh_until: 0,
             inexact: None,
             differences: BTreeMap::new(),
-            supervisor: Supervisor::new()?,
-        };
-        world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
-        Ok(world)
+            supervisor,
+        })
     }
 
     /// Returns the virtual time since the beginning.
@@ -144,6 +160,11 @@ impl World {
     /// If a program does something that cannot be followed: which one, and what.
     pub fn advance(&mut self, output: &mut Output) -> Result<Option<ExitStatus>, String> {
         for _ in 0..STEPS {
+            if let Some(pending) = self.pending_setup.take() {
+                self.continue_setup(pending);
+                break;
+            }
+
             let (due, host) =
                 self.hosts.iter().map(|(host, it)| (it.next_run(), *host)).min().unwrap_or((NEVER, 0));
             let arrival = self.shared.borrow().network.due();
@@ -161,7 +182,7 @@ impl World {
             let woken = std::mem::take(&mut self.shared.borrow_mut().network.woken);
             woken.into_iter().for_each(|host| _ = self.wake(host));
 
-            if let Some(status) = self.hosts[&CONTROLLER].exit {
+            if let Some(status) = self.hosts[&self.main].exit {
                 return Ok(Some(ExitStatus::from_raw(status)));
             }
         }
@@ -177,7 +198,7 @@ impl World {
     }
 
     /// Runs the program of a machine until all its threads wait.
-    fn run(&mut self, host: Host, of_controller: &mut Output) -> Result<(), String> {
+    fn run(&mut self, host: Host, of_main: &mut Output) -> Result<(), String> {
         let now = self.now;
         let Some(state @ HostState { sandbox: Some(_), .. }) = self.hosts.get_mut(&host) else {
             return Ok(());
@@ -193,10 +214,8 @@ impl World {
         sandbox.scheduler.order.delays = (host != CONTROLLER).then_some(delays);
 
         let mut own = Output::default();
-        let result = sandbox.run(
-            Clocks { monotonic, wall_offset },
-            if host == CONTROLLER { of_controller } else { &mut own },
-        )?;
+        let result = sandbox
+            .run(Clocks { monotonic, wall_offset }, if host == self.main { of_main } else { &mut own })?;
         if let Some(log) = &mut state.log {
             log.write_all(&own.data).map_err(|error| format!("cannot write its log: {error}"))?;
         }
@@ -221,20 +240,26 @@ impl World {
                     .checked_next_multiple_of(RESOLUTION)
                     .unwrap_or(NEVER)
             }
+            // A rehearsal still needs the files of the machine.
+            State::Exited(status) if machine.profile.is_rehearsal => state.exit = Some(status.into_raw()),
             State::Exited(status) => self.end_program(host, status.into_raw()),
         }
 
         for (thread, request) in requests {
             let request = serde_json::from_slice(&request).map_err(|error| error.to_string());
-            let answer = request.and_then(|request| self.execute(request, thread)).transpose();
-            answer.into_iter().for_each(|answer| self.answer(thread, &answer));
+            let answer = request.and_then(|request| match request {
+                Request::SetUp(setup, waited) => Ok(self.begin_setup(host, thread, setup, waited)),
+                request if host == CONTROLLER => self.execute(request, thread),
+                _ => Err("only the controller may request this".to_owned()),
+            });
+            answer.transpose().into_iter().for_each(|answer| self.answer(host, thread, &answer));
         }
         Ok(())
     }
 
-    fn answer(&mut self, thread: Tracee, answer: &Result<Answer, String>) {
+    fn answer(&mut self, host: Host, thread: Tracee, answer: &Result<Answer, String>) {
         let answer = serde_json::to_vec(answer).unwrap_or_default();
-        self.wake(CONTROLLER).sandbox.iter_mut().for_each(|sandbox| sandbox.answer(thread, &answer));
+        self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.answer(thread, &answer));
     }
 
     /// Starts the program of a machine, and returns its process id.
@@ -258,6 +283,8 @@ impl World {
         let program = Program { command, environment: environment.into_iter().collect(), data, visible, pid };
 
         let has_disks = !self.shared.borrow().files.disks.is_empty() || host == CONTROLLER;
+        let (is_rehearsal, is_first_program) =
+            (self.main != CONTROLLER, !self.installations.contains_key(&host));
         let interior = Interior {
             layout: &self.layout,
             name: &name,
@@ -266,8 +293,11 @@ impl World {
             joins_output: host != CONTROLLER,
         };
         let processors = if host == CONTROLLER { 1 } else { self.layout.processors.clamp(1, 64) };
-        let mut machine =
-            Machine::new(host, Profile { has_disks, processors, ..Profile::MACHINE }, &self.shared);
+        let mut machine = Machine::new(
+            host,
+            Profile { has_disks, is_rehearsal, processors, ..Profile::MACHINE },
+            &self.shared,
+        );
         let HostState { clock, boots, booted, .. } = *self.hosts.entry(host).or_default();
         machine.boots = boots;
         let sandbox = self.supervisor.spawn_inside(&program, Some(&interior), machine, &rng)?;
@@ -282,6 +312,7 @@ impl World {
             clock,
             boots,
             booted,
+            is_first_program,
             ..HostState::default()
         };
         Ok(pid as i32)
@@ -297,7 +328,7 @@ impl World {
 
         let waiter = state.waiter.take();
         self.shared.borrow_mut().network.collect();
-        waiter.into_iter().for_each(|waiter| self.answer(waiter, &Ok(Answer::Exited(status))));
+        waiter.into_iter().for_each(|waiter| self.answer(CONTROLLER, waiter, &Ok(Answer::Exited(status))));
     }
 
     /// Executes a request of a thread of the controller. Returns the answer, unless that comes later.
@@ -337,6 +368,7 @@ impl World {
                 self.shared.borrow_mut().execute(request)?
             }
             Request::ChangeClock(host, change) => self.change_clock(host, change)?,
+            Request::Mount(..) | Request::SetDiskModel(..) if self.layout.has_plain_disks => Answer::Done,
             Request::Mount(host, directory) => {
                 self.shared.borrow_mut().mount(host, &self.outside(&directory)?)?;
                 Answer::Done

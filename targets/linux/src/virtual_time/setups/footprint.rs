@@ -1,0 +1,266 @@
+//! Follows what a rehearsed setup reads and changes.
+
+use super::archive::below;
+use crate::virtual_time::layout::{HOME, Layout, RUN};
+use crate::virtual_time::trace::system_call::SystemCall;
+use crate::virtual_time::trace::tracee::Tracee;
+use crate::virtual_time::trace::view::OWN;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Component, Path, PathBuf};
+
+/// How many links a path may pass through, as on Linux.
+const MOST_LINKS: u32 = 40;
+/// A setup that misses the same shared file so often is waiting for another node.
+const MOST_MISSES: u32 = 50;
+/// `fchmodat2`, which the C library does not name.
+const FCHMODAT2: i64 = 452;
+
+/// What a call does with a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Use {
+    Read,
+    List,
+    /// It fails if the file exists.
+    Create,
+    Change,
+    /// The argument at this place has the flags of open(2).
+    Open(usize),
+}
+
+/// What a call affects. The numbers are places of arguments.
+#[derive(Clone, Copy)]
+enum Subject {
+    Named(usize, Use),
+    /// A descriptor of a directory, which a path follows.
+    At(usize, Use),
+    Descriptor(Use),
+    /// The address of a socket, which its length follows.
+    Address(usize, Use),
+    Message,
+    /// A System V object, which these flags may create or this command may remove.
+    NewObject(usize),
+    Object(usize),
+    /// Something that no copy of files repeats.
+    Other,
+}
+
+/// Returns what the call with this number affects. Reads and writes of descriptors count when those are opened.
+#[expect(non_upper_case_globals, reason = "the names of the C library")]
+fn subjects(number: i64) -> &'static [Subject] {
+    use Subject::{Address, At, Descriptor, Message, Named, NewObject, Object, Other};
+    use Use::{Change, Create, List, Open, Read};
+    use libc::*;
+
+    match number {
+        SYS_open => &[Named(0, Open(1))],
+        SYS_openat => &[At(0, Open(2))],
+        SYS_stat | SYS_lstat | SYS_access | SYS_readlink | SYS_chdir | SYS_execve | SYS_statfs => {
+            &[Named(0, Read)]
+        }
+        SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat | SYS_execveat => {
+            &[At(0, Read)]
+        }
+        SYS_getdents | SYS_getdents64 => &[Descriptor(List)],
+
+        SYS_mkdir | SYS_mknod => &[Named(0, Create)],
+        SYS_mkdirat | SYS_mknodat => &[At(0, Create)],
+        SYS_symlink => &[Named(1, Create)],
+        SYS_symlinkat => &[At(1, Create)],
+        SYS_creat | SYS_truncate | SYS_unlink | SYS_rmdir | SYS_utime | SYS_utimes => &[Named(0, Change)],
+        SYS_chmod | SYS_chown | SYS_lchown | SYS_removexattr | SYS_lremovexattr => &[Named(0, Change)],
+        SYS_unlinkat | SYS_fchmodat | FCHMODAT2 | SYS_fchownat | SYS_utimensat | SYS_futimesat => {
+            &[At(0, Change)]
+        }
+        SYS_fchmod | SYS_fchown | SYS_fremovexattr | SYS_flock => &[Descriptor(Change)],
+        SYS_rename | SYS_link => &[Named(0, Change), Named(1, Change)],
+        SYS_renameat | SYS_renameat2 | SYS_linkat => &[At(0, Change), At(2, Change)],
+
+        SYS_bind => &[Address(1, Create)],
+        SYS_connect => &[Address(1, Read)],
+        SYS_sendto => &[Address(4, Read)],
+        SYS_sendmsg | SYS_sendmmsg => &[Message],
+        SYS_shmget | SYS_semget => &[NewObject(2)],
+        SYS_shmctl => &[Object(1)],
+        SYS_semctl => &[Object(2)],
+        SYS_setxattr | SYS_lsetxattr | SYS_fsetxattr | SYS_openat2 | SYS_inotify_add_watch => &[Other],
+        SYS_msgget | SYS_mq_open | SYS_unshare | SYS_chroot | SYS_mount => &[Other],
+        _ => &[],
+    }
+}
+
+/// Returns whether the call with this number must stop in a rehearsal.
+pub fn follows(number: i64) -> bool {
+    !subjects(number).is_empty()
+}
+
+/// What a setup has used so far. All paths are those on its node, without links.
+#[derive(Debug, Default)]
+pub struct Footprint {
+    /// All that it has named, and whether it has listed that.
+    pub named: BTreeMap<PathBuf, bool>,
+    pub changed: BTreeSet<PathBuf>,
+    /// How many more System V objects it has created than removed.
+    pub objects: i64,
+    /// The directory of its node, and those that others see too.
+    own: PathBuf,
+    shared: Vec<PathBuf>,
+    misses: BTreeMap<PathBuf, u32>,
+    /// Paths that are known to be directories, which saves most lookups.
+    directories: BTreeSet<PathBuf>,
+}
+
+impl Footprint {
+    pub fn new(own: PathBuf, layout: &Layout) -> Footprint {
+        let shared = layout.project.iter().chain(&layout.shared).filter(|it| Layout::can_share(it));
+        Footprint { own, shared: shared.cloned().chain([OWN.into()]).collect(), ..Footprint::default() }
+    }
+
+    /// Notes a call before it is made. Returns whether it concerns only the node itself.
+    pub fn admits(&mut self, tracee: Tracee, call: &SystemCall) -> bool {
+        let arguments = call.arguments();
+        let path = |place: usize| tracee.path(arguments[place]).unwrap_or_default();
+        let number = |place: usize| arguments[place] as i32;
+        let meaning = |usage| match usage {
+            Use::Open(flags) if number(flags) & (libc::O_ACCMODE | libc::O_CREAT | libc::O_TRUNC) == 0 => {
+                Use::Read
+            }
+            Use::Open(_) => Use::Change,
+            other => other,
+        };
+
+        subjects(call.number()).iter().all(|subject| match *subject {
+            Subject::Named(place, usage) => {
+                self.admits_file(tracee, libc::AT_FDCWD, &path(place), meaning(usage))
+            }
+            Subject::At(place, usage) => {
+                self.admits_file(tracee, number(place), &path(place + 1), meaning(usage))
+            }
+            Subject::Descriptor(usage) => self.admits_file(tracee, number(0), Path::new(""), usage),
+            Subject::Address(place, usage) => {
+                self.admits_address(tracee, [arguments[place], arguments[place + 1]], usage)
+            }
+            Subject::Message => {
+                tracee.words(arguments[1]).is_some_and(|name| self.admits_address(tracee, name, Use::Read))
+            }
+            Subject::NewObject(flags) => {
+                self.objects +=
+                    i64::from(number(flags) & libc::IPC_CREAT != 0 || number(0) == libc::IPC_PRIVATE);
+                true
+            }
+            Subject::Object(command) => {
+                self.objects -= i64::from(number(command) == libc::IPC_RMID);
+                true
+            }
+            Subject::Other => false,
+        })
+    }
+
+    fn admits_address(&mut self, tracee: Tracee, [address, length]: [u64; 2], usage: Use) -> bool {
+        let mut bytes = [0; size_of::<libc::sockaddr_un>()];
+        let length = bytes.len().min(length as u32 as usize);
+        tracee.read(address, &mut bytes[..length]);
+
+        let ip = match i32::from(u16::from_ne_bytes([bytes[0], bytes[1]])) {
+            libc::AF_INET => IpAddr::from(Ipv4Addr::new(bytes[4], bytes[5], bytes[6], bytes[7])),
+            libc::AF_INET6 => IpAddr::from(std::array::from_fn::<u8, 16, _>(|place| bytes[8 + place])),
+            libc::AF_UNIX if bytes[2] != 0 => {
+                let name = bytes[2..].split(|byte| *byte == 0).next().unwrap_or_default();
+                return self.admits_file(tracee, libc::AT_FDCWD, OsStr::from_bytes(name).as_ref(), usage);
+            }
+            _ => return true,
+        };
+        ip.to_canonical().is_loopback()
+    }
+
+    fn admits_file(&mut self, tracee: Tracee, directory: i32, path: &Path, usage: Use) -> bool {
+        let process = PathBuf::from(format!("/proc/{}", tracee.0));
+        let base = match directory {
+            _ if path.is_absolute() => Ok("/".into()),
+            libc::AT_FDCWD => process.join("cwd").read_link(),
+            number => process.join(format!("fd/{number}")).read_link(),
+        };
+
+        // Pipes and sockets have no path.
+        let path = base.unwrap_or_default().join(path);
+        !path.is_absolute() || self.walk(&process.join("root"), &path, usage, MOST_LINKS)
+    }
+
+    /// Follows a path as the kernel does. A link at its end counts as used, and so does its target.
+    fn walk(&mut self, root: &Path, path: &Path, usage: Use, links: u32) -> bool {
+        let (mut parts, mut reached) = (path.components(), PathBuf::new());
+        while let Some(part) = parts.next() {
+            match part {
+                Component::ParentDir => _ = reached.pop(),
+                part => reached.push(part),
+            }
+            let rest = parts.as_path();
+            let is_last = rest.as_os_str().is_empty();
+            if reached == Path::new("/proc") {
+                return admits_in_proc(rest, usage);
+            }
+            if !is_last && self.directories.contains(&reached) {
+                continue;
+            }
+
+            let outside = below(root, &reached);
+            let found = outside.symlink_metadata().ok().map(|it| it.file_type());
+            if !self.note(&reached, if is_last { usage } else { Use::Read }, found) {
+                return false;
+            }
+            if found.is_some_and(|it| it.is_symlink()) {
+                let target = reached.with_file_name(outside.read_link().unwrap_or_default());
+                return links > 0 && self.walk(root, &target.join(rest), usage, links - 1);
+            }
+            if found.is_none() {
+                break;
+            }
+        }
+        true
+    }
+
+    /// Notes the use of a path, at which there is a file of the type `found`.
+    fn note(&mut self, path: &Path, usage: Use, found: Option<fs::FileType>) -> bool {
+        let changes = usage == Use::Change || usage == Use::Create && found.is_none();
+        let is_device = path.parent() == Some(Path::new("/dev")) && found.is_some();
+        if is_device || path.starts_with("/sys") {
+            return true;
+        }
+
+        *self.named.entry(path.to_owned()).or_default() |= usage == Use::List;
+        match found {
+            Some(kind) if kind.is_dir() && changes => self.directories.clear(),
+            Some(kind) if kind.is_dir() => _ = self.directories.insert(path.to_owned()),
+            _ => {}
+        }
+        self.changed.extend(changes.then(|| path.to_owned()));
+
+        if path.starts_with(&self.own) || path.starts_with(HOME) {
+            true
+        } else if path.starts_with(RUN) {
+            // The rehearsal lacks the other nodes.
+            self.own.starts_with(path) && !changes && usage != Use::List
+        } else if self.shared.iter().any(|shared| path.starts_with(shared)) {
+            let misses = self.misses.entry(path.to_owned()).or_default();
+            *misses += u32::from(found.is_none());
+            !changes
+                && *misses < MOST_MISSES
+                && found.is_none_or(|it| it.is_file() || it.is_dir() || it.is_symlink())
+        } else {
+            !changes || ["/tmp", "/dev/shm"].iter().any(|temporary| path.starts_with(temporary))
+        }
+    }
+}
+
+/// Returns whether a path below `/proc` may be used. Its links are not followed.
+fn admits_in_proc(path: &Path, usage: Use) -> bool {
+    let parts = Vec::from_iter(path.iter().map(|part| part.to_str().unwrap_or_default()));
+    match parts[..] {
+        [.., "fd", number] => usage == Use::Read || ["1", "2"].contains(&number),
+        [_, "fd" | "cwd" | "root", _, ..] => false,
+        _ => true,
+    }
+}

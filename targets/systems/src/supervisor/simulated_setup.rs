@@ -1,0 +1,36 @@
+//! Leaves a setup to the simulator, which runs it only once for many runs.
+
+use crate::variables::Variables;
+use linux::virtual_time::internal::{Answer, Request, Setup};
+use std::process::Command;
+use std::time::Duration;
+use std::{env, fs, thread};
+
+/// Returns whether the node now has all that the command would have made. It must be the first command of the node.
+pub fn delegate(command: &Command, variables: &Variables) -> Result<bool, String> {
+    // The simulator starts it through env(1), which would take such a name for a variable.
+    let is_assignment = command.get_program().as_encoded_bytes().contains(&b'=');
+    if is_assignment || fs::read_dir(&variables.data).is_ok_and(|mut entries| entries.next().is_some()) {
+        return Ok(false);
+    }
+
+    let own = command.get_envs().filter_map(|(name, value)| Some((name.into(), value?.into())));
+    let setup = Setup {
+        command: [command.get_program()].into_iter().chain(command.get_args()).map(Into::into).collect(),
+        environment: env::vars_os().chain(own).collect(),
+        directory: variables.home.clone(),
+        node_directory: variables.dir.clone(),
+    };
+    let request = |waited| {
+        Request::SetUp(setup.clone(), waited)
+            .send()
+            .map_err(|why| format!("cannot simulate the command `setup`: {why}"))
+    };
+
+    let mut answer = request(Duration::ZERO)?;
+    if let Answer::SetUpAfter(duration) = answer {
+        thread::sleep(duration);
+        answer = request(duration)?;
+    }
+    Ok(matches!(answer, Answer::Done))
+}
