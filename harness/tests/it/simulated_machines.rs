@@ -147,6 +147,7 @@ fn the_seed_draws_the_processors_and_a_replay_keeps_them() {
 
     let drawn = std::collections::BTreeSet::from_iter((1..=6).map(|seed| {
         site.test(&format!("--nodes 1 --nemesis none --time-limit 1s --seed {seed}"));
+        assert_eq!(site.read("project/out").trim(), recorded());
         recorded()
     }));
     assert!(drawn.contains("1") && drawn.contains("2"), "{drawn:?}");

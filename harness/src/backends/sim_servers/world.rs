@@ -83,6 +83,8 @@ impl Enclosure for Plan {
 
         let mut of_controller = if task.has_command { all } else { of_nodes.clone() };
         of_controller.extend(std::env::vars_os().filter(|(name, _)| environment::has_password(name)));
+        // Otherwise the allocator reads the clock, which takes virtual time, at moments that depend even on the length of the plan.
+        of_controller.insert("MIMALLOC_PURGE_DELAY".into(), "-1".into());
 
         let layout = Layout {
             run,

@@ -90,9 +90,11 @@ impl LossyDisks {
     /// # Errors
     /// If a disk cannot be synced.
     pub fn end_first_start(&self, first_start: FirstStart, model: DiskModel) -> Result<(), HarnessError> {
+        // In the simulator a reading takes time, which must not depend on the faults that follow.
+        let now = Instant::now();
         match first_start {
             FirstStart::Synced => self.set_model(model).map_err(|error| self.check().unwrap_or(error))?,
-            FirstStart::Unsynced => self.mounted().started = Some(Instant::now()),
+            FirstStart::Unsynced => self.mounted().started = Some(now),
             FirstStart::Untracked => {}
         }
         Ok(())
