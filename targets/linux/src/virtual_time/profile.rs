@@ -23,6 +23,8 @@ pub struct Profile {
     pub has_counter_jitter: bool,
     /// Whether a loop that does nothing but read the clock lets time pass ever more quickly.
     pub hurries_clock_loops: bool,
+    /// Whether the monitor of Go's runtime sleeps while no thread needs it.
+    pub lets_monitors_doze: bool,
 }
 
 impl Profile {
@@ -38,6 +40,7 @@ impl Profile {
         aims_wakeups: false,
         has_counter_jitter: false,
         hurries_clock_loops: true,
+        lets_monitors_doze: false,
     };
 
     pub const PROGRAM_WITH_DISK: Profile = Profile {
@@ -54,6 +57,7 @@ impl Profile {
         aims_wakeups: true,
         has_counter_jitter: true,
         hurries_clock_loops: false,
+        lets_monitors_doze: true,
         ..Profile::PROGRAM_WITH_DISK
     };
 }

@@ -354,7 +354,7 @@ pub static ROWS: [Row; 512] = rows! {
     230 clock_nanosleep: handled!(time::clock_nanosleep).quiet(),
     231 exit_group: LIFE,
     232 epoll_wait: handled!(polling::epoll_wait).quiet().only(WAITS),
-    233 epoll_ctl: handled!(polling::epoll_ctl),
+    233 epoll_ctl: handled!(polling::epoll_ctl).only(WithValues(1, &[libc::EPOLL_CTL_ADD, libc::EPOLL_CTL_MOD])),
     234 tgkill: handled!(signals::send),
     235 utimes: handled!(status::utime),
     236 vserver: NONE,

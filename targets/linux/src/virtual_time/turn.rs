@@ -64,6 +64,7 @@ impl Turn<'_> {
         let end = std::iter::repeat_with(|| turn.step()).find(|next| *next != Next::Continues);
         let has_stirred = turn.has_stirred || machine.watches_files;
         if end == Some(Next::Waits) {
+            scheduler.rouse_monitor(&thread);
             scheduler.threads.push(thread);
         }
         has_stirred

@@ -19,6 +19,9 @@ pub fn execute(call: &mut Call<'_>) -> Outcome {
 }
 
 pub fn wait4(call: &mut Call<'_>, child: u64, status: u64, options: i32, usage: u64) -> Outcome {
+    if options & libc::WNOHANG != 0 && usage == 0 {
+        return Ok(Step::Execute);
+    }
     let found = call.execute_with(&[child, status, (options | libc::WNOHANG) as u64, 0])?;
     conclude(call, found != 0, options, usage)
 }

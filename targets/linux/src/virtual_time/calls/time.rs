@@ -171,38 +171,51 @@ pub fn sched_yield(call: &mut Call<'_>) -> Outcome {
 }
 
 pub fn nanosleep(call: &mut Call<'_>, time: u64, remainder: u64) -> Outcome {
-    clock_nanosleep(call, libc::CLOCK_MONOTONIC, 0, time, remainder)
+    if call.waited.is_none() {
+        let time = call.duration(time, NANOS)?;
+        begin_sleep(call, Clock::Monotonic, time, false)?;
+        call.waited = Some(call.scheduler.doze(call.thread, time));
+    }
+    sleep(call, remainder)
 }
 
 pub fn clock_nanosleep(call: &mut Call<'_>, clock: i32, flags: i32, time: u64, remainder: u64) -> Outcome {
     let is_absolute = flags & libc::TIMER_ABSTIME != 0;
     if call.waited.is_none() {
-        let (clock, mut time) = (call.clock(clock)?, call.duration(time, NANOS)?);
-        let has_slack = call.machine.profile.has_timer_slack && !is_absolute && time > 0;
-        if has_slack {
-            time = time.max((TIMER_SLACK << (call.streak.sleeps / 2).min(8)).min(LONGEST_IDLE_PAUSE));
-        }
-        call.thread.streak.sleeps = call.streak.sleeps + u64::from(has_slack);
-
-        call.thread.deadline = match clock {
-            Clock::Thread(_) => return Err(libc::EOPNOTSUPP),
-            // Computing takes no time.
-            Clock::Process(_) if time > 0 => NEVER,
-            _ if is_absolute => call.scheduler.until(time, clock),
-            _ => call.scheduler.after(time),
-        };
-        match call.has_expired() {
-            true => call.thread.deadline = call.scheduler.after(call.thread.idle_pause()),
-            false => call.thread.idle_calls = 0,
-        }
+        let (clock, time) = (call.clock(clock)?, call.duration(time, NANOS)?);
+        begin_sleep(call, clock, time, is_absolute)?;
     }
+    sleep(call, if is_absolute { 0 } else { remainder })
+}
 
+fn begin_sleep(call: &mut Call<'_>, clock: Clock, mut time: u64, is_absolute: bool) -> Result<(), i32> {
+    let has_slack = call.machine.profile.has_timer_slack && !is_absolute && time > 0;
+    if has_slack {
+        time = time.max((TIMER_SLACK << (call.streak.sleeps / 2).min(8)).min(LONGEST_IDLE_PAUSE));
+    }
+    call.thread.streak.sleeps = call.streak.sleeps + u64::from(has_slack);
+
+    call.thread.deadline = match clock {
+        Clock::Thread(_) => return Err(libc::EOPNOTSUPP),
+        // Computing takes no time.
+        Clock::Process(_) if time > 0 => NEVER,
+        _ if is_absolute => call.scheduler.until(time, clock),
+        _ => call.scheduler.after(time),
+    };
+    match call.has_expired() {
+        true => call.thread.deadline = call.scheduler.after(call.thread.idle_pause()),
+        false => call.thread.idle_calls = 0,
+    }
+    Ok(())
+}
+
+fn sleep(call: &mut Call<'_>, remainder: u64) -> Outcome {
     if call.has_expired() {
         return Ok(Step::Return(0));
     }
     if !call.thread.is_interrupted(0) {
-        return Ok(Step::Wait(Waiting::Sleep));
+        return Ok(Step::Wait(call.waited.take().unwrap_or(Waiting::Sleep)));
     }
-    call.write_duration(if is_absolute { 0 } else { remainder }, call.remaining(), NANOS)?;
+    call.write_duration(remainder, call.remaining(), NANOS)?;
     Err(libc::EINTR)
 }

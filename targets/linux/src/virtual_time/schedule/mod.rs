@@ -3,6 +3,7 @@
 pub mod clock;
 pub mod descriptors;
 mod lifecycle;
+mod monitors;
 pub mod order;
 pub mod signals;
 pub mod thread;

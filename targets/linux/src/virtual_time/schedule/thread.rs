@@ -82,6 +82,8 @@ pub struct Streak {
 #[derive(Debug)]
 pub enum Waiting {
     Sleep,
+    /// A thread of its process that blocks.
+    Doze,
     /// A signal, or the end of a child.
     Signal,
     Futex(FutexWait),

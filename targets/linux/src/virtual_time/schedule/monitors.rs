@@ -1,0 +1,48 @@
+//! Lets the monitor of Go's runtime sleep while it has nothing to do.
+//!
+//! It wakes every 20 µs after any work, to take the processor from a thread that blocks. That would be two of five stops of a
+//! server. So while all other threads are idle, it sleeps as long as it does by itself when it has found nothing for a while.
+
+use super::Scheduler;
+use super::thread::{Thread, Waiting};
+
+/// Its shortest and its longest sleep, in nanoseconds.
+const SHORTEST: u64 = 20_000;
+const LONGEST: u64 = 10_000_000;
+
+impl Thread {
+    /// Returns whether it runs at this instant, or waits in one of the two ways in which the runtime waits for work.
+    fn needs_no_monitor(&self) -> bool {
+        const WAIT: i32 = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
+        let call = self.call.as_ref().filter(|_| self.waiting.is_some());
+        let call = call.map(|call| (call.number(), call.arguments().map(|argument| argument as i32)));
+        self.is_ready
+            || matches!(call, Some((libc::SYS_epoll_pwait, _) | (libc::SYS_futex, [_, WAIT, 0, ..])))
+    }
+}
+
+impl Scheduler {
+    /// Returns how a thread waits that has called `nanosleep` itself, for this time. The C library uses another call.
+    pub fn doze(&mut self, thread: &mut Thread, time: u64) -> Waiting {
+        let has_others = self.threads_of(thread.leader).next().is_some();
+        let is_monitor = self.profile.lets_monitors_doze && time == SHORTEST && has_others;
+        if !is_monitor || !self.threads_of(thread.leader).all(|other| other.needs_no_monitor()) {
+            return Waiting::Sleep;
+        }
+        (thread.deadline, thread.streak.sleeps) = (self.after(LONGEST), 0);
+        Waiting::Doze
+    }
+
+    /// Wakes the monitor of a thread that has begun to wait, if that needs it.
+    pub fn rouse_monitor(&mut self, thread: &Thread) {
+        if thread.needs_no_monitor() {
+            return;
+        }
+        let soon = self.after(SHORTEST);
+        for monitor in
+            self.threads_of(thread.leader).filter(|other| matches!(other.waiting, Some(Waiting::Doze)))
+        {
+            monitor.deadline = monitor.deadline.min(soon);
+        }
+    }
+}
