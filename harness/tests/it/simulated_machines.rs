@@ -115,6 +115,24 @@ fn a_kill_keeps_temporary_files_and_shared_memory_and_a_power_cut_does_not() {
 }
 
 #[test]
+#[ignore = "real: needs root, namespaces and Python"]
+fn the_monotonic_clock_and_the_boot_id_begin_anew_after_a_power_cut_but_not_after_a_kill() {
+    let site = Site::new("/var/tmp", 0);
+    let script = "echo $(cat /proc/sys/kernel/random/boot_id; python3 -Sc 'import time; print(time.monotonic())') >>out";
+    site.define(script, "");
+    let plan = r#"[["1s", "kill:n1"], ["4s", "repair:kill"], ["6s", "crash:n1"], ["7s", "repair:crash"]]"#;
+    site.write("project/plan.json", plan);
+    site.test("--nodes 1 --plan plan.json --time-limit 9s");
+
+    let out = site.read("project/out");
+    let starts = out.lines().filter_map(|line| line.split_once(' '));
+    let (ids, times): (Vec<&str>, Vec<f64>) =
+        starts.map(|(id, time)| (id, time.parse::<f64>().unwrap())).unzip();
+    assert!(ids[0] == ids[1] && ids[1] != ids[2], "{out}");
+    assert!(times[0] + 3.0 < times[1] && times[2] < times[1], "{out}");
+}
+
+#[test]
 #[ignore = "real: needs root and namespaces"]
 fn a_mount_gets_a_layer_too_and_is_read_only_if_it_cannot_have_one() {
     let site = Site::new("/var/tmp", 0);

@@ -69,19 +69,23 @@ def changes(count):
             pass
 
 
-DISK.mkdir()
-request(Mount=[0, str(DISK)])
-request(SetDiskModel=[0, "posix"])
-os.chdir(DISK)
+def mount(model):
+    DISK.mkdir()
+    request(Mount=[0, str(DISK)])
+    request(SetDiskModel=[0, model])
+    os.chdir(DISK)
 
-losses = 0
-for _ in range(int(sys.argv[1])):
-    changes(20)
-    os.sync()
-    synced = contents(DISK)
-    changes(random.choice([0, 5, 20]))
-    losses += contents(DISK) != synced
-    request(CutPower=[0, None])
-    if contents(DISK) != synced:
-        print("the files are not those that were synced")
-print("had something to lose" if losses else "had nothing to lose")
+
+if __name__ == "__main__":
+    mount("posix")
+    losses = 0
+    for _ in range(int(sys.argv[1])):
+        changes(20)
+        os.sync()
+        synced = contents(DISK)
+        changes(random.choice([0, 5, 20]))
+        losses += contents(DISK) != synced
+        request(CutPower=[0, None])
+        if contents(DISK) != synced:
+            print("the files are not those that were synced")
+    print("had something to lose" if losses else "had nothing to lose")

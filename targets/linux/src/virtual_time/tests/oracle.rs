@@ -98,3 +98,9 @@ fn random_calls_on_sockets_get_the_answers_of_the_kernel() {
     let seeds = tiers::scaled(40, 2_000);
     compare("socket_sequences.py", &seeds.to_string(), seeds as usize);
 }
+
+#[test]
+#[ignore = "real: needs Python, ptrace and namespaces"]
+fn each_way_to_change_and_sync_a_file_reaches_the_disk() {
+    assert_eq!(in_world("durability.py", "", 1), "done\n");
+}
