@@ -133,6 +133,9 @@ impl Network {
             if give_output(stream, channel) || had_data {
                 self.woken.insert(host);
             }
+            if !stream.connection.unread.is_empty() && !std::mem::replace(&mut channel.awaits_room, true) {
+                channel.end.iter().for_each(|end| self.epoll.await_room(end, id));
+            }
             stream.connection.is_orphan = stream.is_closed || !channel.reports_close();
         }
 

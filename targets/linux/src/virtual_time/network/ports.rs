@@ -123,11 +123,11 @@ impl Network {
         }
 
         let own = own.filter(|own| own.is_ipv4() || to.is_ipv6());
-let is_local = route(host, to.ip())? == host;
+        let is_local = route(host, to.ip())? == host;
         let from =
             own.unwrap_or(if to.ip().is_loopback() { loopback(to.ip()) } else { address_of(host).into() });
         match (from, to.ip()) {
-            (_, IpAddr::V4(_)) if socket.is_only_ipv6()  => Err(libc::ENETUNREACH),
+            (_, IpAddr::V4(_)) if socket.is_only_ipv6() => Err(libc::ENETUNREACH),
             (IpAddr::V4(_), IpAddr::V6(_)) => Err(libc::EAFNOSUPPORT),
             _ if from.is_loopback() && !is_local => Err(libc::EINVAL),
             _ => Ok((SocketAddr::new(from, self.bound(id)?.port()), to)),

@@ -26,6 +26,8 @@ pub struct Channel {
     pub end: Option<UnixStream>,
     /// The inode number of the program's end.
     pub inode: u64,
+    /// Whether it has been too full for what has arrived.
+    pub awaits_room: bool,
     /// The process and the number by which the program has used its end last.
     holder: (Weak<OwnedFd>, i32),
     /// How many bytes of [`FILLER`] precede what the program writes.
@@ -103,6 +105,7 @@ impl Channel {
                 inode,
                 holder,
                 filler: 0,
+                awaits_room: false,
                 has_ended_stream: false,
                 has_ended_writes: false,
             },

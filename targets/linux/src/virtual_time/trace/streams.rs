@@ -90,14 +90,21 @@ impl Epoll {
         readable(&self.0)
     }
 
-    /// Watches a descriptor until it is closed.
+    /// Watches a descriptor for input until it is closed.
     pub fn add(&self, descriptor: &impl AsRawFd, id: u64) -> io::Result<()> {
-        let mut event =
-            libc::epoll_event { events: (libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLET) as u32, u64: id };
+        self.control(libc::EPOLL_CTL_ADD, descriptor, id, libc::EPOLLIN)
+    }
+
+    /// Also watches it for room, which each read of the other end then reports.
+    pub fn await_room(&self, descriptor: &impl AsRawFd, id: u64) {
+        let _closed = self.control(libc::EPOLL_CTL_MOD, descriptor, id, libc::EPOLLIN | libc::EPOLLOUT);
+    }
+
+    fn control(&self, operation: i32, descriptor: &impl AsRawFd, id: u64, events: i32) -> io::Result<()> {
+        let mut event = libc::epoll_event { events: (events | libc::EPOLLET) as u32, u64: id };
         // SAFETY: the event is live.
-        let result = unsafe {
-            libc::epoll_ctl(self.0.as_raw_fd(), libc::EPOLL_CTL_ADD, descriptor.as_raw_fd(), &raw mut event)
-        };
+        let result =
+            unsafe { libc::epoll_ctl(self.0.as_raw_fd(), operation, descriptor.as_raw_fd(), &raw mut event) };
         if result < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
     }
 
