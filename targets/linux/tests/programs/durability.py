@@ -102,6 +102,22 @@ def asynchronous_writes(file):
         assert C.syscall(IO_GETEVENTS, context, 1, 1, event, None) == 1
 
 
+@leaves(a="new")
+def removal_during_sync(file):
+    during_sync(file, lambda: os.unlink("a"))
+
+
+@leaves(a="old")
+def name_returns_with_the_time_and_the_number_of_its_file(_):
+    for change in [lambda: os.unlink("a"), lambda: os.rename("a", "b"), lambda: (Path("b").touch(), os.rename("b", "a"))]:
+        before = os.stat("a")
+        time.sleep(0.1)
+        change()
+        request(CutPower=[0, None])
+        after = os.stat("a")
+        assert (after.st_mtime_ns, after.st_ino) == (before.st_mtime_ns, before.st_ino), (before, after)
+
+
 mount("ext4")
 for case, expected in CASES:
     for name in os.listdir():

@@ -59,8 +59,6 @@ pub struct Mirror {
     twins: BTreeMap<FileId, Twin>,
     /// The attributes of deleted files, which a power cut may bring back, by their numbers.
     deleted: BTreeMap<u64, SavedAttributes>,
-    /// What [`Mirror::set_date`] has got, by the numbers of the files.
-    dates: BTreeMap<u64, u64>,
     /// Some ordinary files that were written recently, by their numbers.
     open: BTreeMap<u64, File>,
     /// The ordinary files that programs have mapped for writing, by their numbers.
@@ -86,7 +84,6 @@ impl Mirror {
                 Twin { number: ROOT, is_directory: true },
             )]),
             deleted: BTreeMap::new(),
-            dates: BTreeMap::new(),
             open: BTreeMap::new(),
             mapped: BTreeMap::new(),
             now: Duration::ZERO,
@@ -144,18 +141,14 @@ impl Mirror {
         self.twins.contains_key(&file)
     }
 
-    fn number(&self, file: FileId) -> Option<u64> {
+    /// Returns the number of a file's twin. Unlike its [`FileId`], this outlasts a power cut.
+    pub fn number(&self, file: FileId) -> Option<u64> {
         self.twins.get(&file).map(|twin| twin.number)
     }
 
-    /// Keeps the virtual time of the last change of a file. Unlike its [`FileId`], this outlasts a power cut.
-    pub fn set_date(&mut self, file: FileId, date: u64) {
-        self.dates.extend(self.number(file).map(|number| (number, date)));
-    }
-
-    /// Returns what [`Mirror::set_date`] has got last for a file.
-    pub fn date(&self, file: FileId) -> Option<u64> {
-        self.dates.get(&self.number(file)?).copied()
+    /// Returns all files with their numbers.
+    pub fn numbers(&self) -> Vec<(FileId, u64)> {
+        self.twins.iter().map(|(file, twin)| (*file, twin.number)).collect()
     }
 
     /// Returns the path of a file, relative to the disk.
@@ -256,7 +249,6 @@ impl Mirror {
 
         // An earlier file may have had the number.
         self.deleted.remove(&number);
-        self.dates.remove(&number);
         self.twins.insert(id_of(&made), Twin { number, is_directory: made.is_dir() });
         Ok(number)
     }

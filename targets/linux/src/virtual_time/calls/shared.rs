@@ -77,7 +77,7 @@ impl Shared {
                 self.with_disk(host, |disk| disk.set_model(model).map(|()| Answer::Done))?
             }
             Request::CutPower(host, tear) => {
-                let cut = self.files.rebuild(host, |files| files.disk_at(host, network.now)?.cut_power(tear));
+                let cut = self.files.cut_power(host, tear, network.now);
                 Answer::Cut(cut.map_err(|error| error.to_string())?)
             }
             Request::Disk(host, faults) => self.with_disk(host, |disk| {

@@ -1,9 +1,8 @@
 //! What programs see of files in place of what differs between runs: their times, their numbers, and the order of their names.
 
 use crate::clock::read_host;
-use crate::disk::internal::{FileId, id_of};
+use crate::disk::internal::FileId;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 
 /// Lower inode numbers have special meanings on some file systems.
 const FIRST_INODE: u64 = 100;
@@ -71,31 +70,16 @@ impl Appearances {
         self.files.insert(file, Appearance { inode: None, changed: Some(now) });
     }
 
-    /// Takes out those of all files in a directory, before some of them are made anew.
-    pub fn take_below(&mut self, directory: &Path) -> BTreeMap<PathBuf, Appearance> {
-        files_below(directory)
-            .into_iter()
-            .filter_map(|(path, file)| Some((path, self.files.remove(&file)?)))
-            .collect()
+    pub fn of(&self, file: FileId) -> Appearance {
+        self.files.get(&file).copied().unwrap_or_default()
     }
 
-    /// Gives them to the files that have their paths now.
-    pub fn put_below(&mut self, directory: &Path, taken: &BTreeMap<PathBuf, Appearance>) {
-        self.take_below(directory);
-        self.files.extend(
-            files_below(directory).into_iter().filter_map(|(path, file)| Some((file, *taken.get(&path)?))),
-        );
+    /// Lets a file that was made anew appear as the one that it replaces.
+    pub fn set(&mut self, file: FileId, appearance: Appearance) {
+        self.files.insert(file, appearance);
     }
-}
 
-fn files_below(directory: &Path) -> BTreeMap<PathBuf, FileId> {
-    let mut files = BTreeMap::new();
-    for entry in directory.read_dir().into_iter().flatten().flatten() {
-        let Ok(metadata) = entry.metadata() else { continue };
-        files.insert(entry.path(), id_of(&metadata));
-        if metadata.is_dir() {
-            files.extend(files_below(&entry.path()));
-        }
+    pub fn take(&mut self, file: FileId) -> Appearance {
+        self.files.remove(&file).unwrap_or_default()
     }
-    files
 }

@@ -1,7 +1,7 @@
 //! The files of a world. They are the kernel's; this keeps their virtual times, and the disks that can lose them.
 
-use super::appearances::Appearances;
-use crate::disk::internal::{Change, FileId, Mirror, PendingSync, id_of};
+use super::appearances::{Appearance, Appearances};
+use crate::disk::internal::{Change, FileId, Mirror, PendingSync, PowerCut, id_of};
 use crate::virtual_time::requests::Host;
 use history::Rng;
 use std::collections::BTreeMap;
@@ -16,6 +16,8 @@ pub struct Files {
     /// The directory of each disk, with its device.
     roots: BTreeMap<Host, (PathBuf, u64)>,
     pub appearances: Appearances,
+    /// Those of the deleted files of each disk, which a power cut may bring back, by their numbers there.
+    deleted: BTreeMap<Host, BTreeMap<u64, Appearance>>,
     /// Draws how long syncs take.
     pub rng: Rng,
 }
@@ -23,7 +25,7 @@ pub struct Files {
 impl Files {
     pub fn new(rng: Rng) -> Files {
         let appearances = Appearances::new(rng.split("names").bits());
-        Files { disks: BTreeMap::new(), roots: BTreeMap::new(), appearances, rng }
+        Files { disks: BTreeMap::new(), roots: BTreeMap::new(), appearances, deleted: BTreeMap::new(), rng }
     }
 
     /// Lets a directory be the disk of a machine, in place of an earlier one. What it contains is durable.
@@ -31,18 +33,21 @@ impl Files {
         // Both would keep their durable state in the same place.
         self.disks.remove(&host);
         self.roots.insert(host, (directory.to_owned(), directory.metadata()?.dev()));
-        let disk = self.rebuild(host, |_| Mirror::new(directory))?;
-        self.disks.insert(host, disk);
+        self.disks.insert(host, Mirror::new(directory)?);
         Ok(())
     }
 
-    /// Does something that makes files of a disk anew. They keep their times and their numbers.
-    pub fn rebuild<T>(&mut self, host: Host, act: impl FnOnce(&mut Files) -> T) -> T {
-        let (root, _) = self.roots.get(&host).cloned().unwrap_or_default();
-        let taken = self.appearances.take_below(&root);
-        let result = act(self);
-        self.appearances.put_below(&root, &taken);
-        result
+    /// Cuts the power of a disk. That makes some files anew, which keep their times and their numbers.
+    pub fn cut_power(&mut self, host: Host, tear: Option<u64>, now: u64) -> io::Result<PowerCut> {
+        let disk = self.disk_at(host, now)?;
+        let (before, cut, after) = (disk.numbers(), disk.cut_power(tear)?, disk.numbers());
+
+        let mut known = self.deleted.remove(&host).unwrap_or_default();
+        known.extend(before.into_iter().map(|(file, number)| (number, self.appearances.take(file))));
+        for (file, number) in after {
+            self.appearances.set(file, known.remove(&number).unwrap_or_default());
+        }
+        Ok(cut)
     }
 
     /// Returns the disk of a machine, at this true time.
@@ -102,7 +107,10 @@ impl Files {
         can_fail: bool,
         now: u64,
     ) -> io::Result<bool> {
-        let Some(owner) = self.synced(host, file) else { return Ok(true) };
+        // The file may have been deleted meanwhile, and a power cut may bring it back.
+        let Some(owner) = self.synced(host, file).or_else(|| self.synced(host, None)) else {
+            return Ok(true);
+        };
         let disk = self.disk_at(owner, now)?;
         let fails = disk.faults.fail_syncs && owner == host && can_fail;
         disk.counters.syncs += 1;
@@ -142,6 +150,13 @@ impl Files {
         subjects.iter().for_each(|file| self.appearances.touch(*file, time_of_day));
         if let Change::Create(place) = change {
             self.appearances.create(id_of(&std::fs::symlink_metadata(&place.path)?), time_of_day);
+        }
+
+        if let Some(file) = change.deleted()
+            && let Some((host, disk)) = self.disk_of(file)
+            && let Some(number) = disk.number(file)
+        {
+            self.deleted.entry(host).or_default().insert(number, self.appearances.of(file));
         }
 
         let Some((_, disk)) = self.disk_of(subjects[0]) else { return Ok(()) };

@@ -118,12 +118,12 @@ fn a_power_cut_keeps_attributes() {
         let value = kernel::set_attribute(&path, key, b"value", 0).ok().map(|()| b"value".to_vec());
         kernel::set_times(&path, None, Some(UNIX_EPOCH + Duration::from_secs(77))).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o741)).unwrap();
-        bench.mirror.set_date(bench.id(name), 5);
+        let before = bench.mirror.number(bench.id(name));
 
         bench.run(unsynced);
         bench.mirror.cut_power(None).unwrap();
-        let (found, date) = (path.metadata().unwrap(), bench.mirror.date(bench.id(name)));
-        assert_eq!((found.mode() & 0o777, found.mtime(), date), (0o741, 77, Some(5)), "{unsynced:?}");
+        let (found, number) = (path.metadata().unwrap(), bench.mirror.number(bench.id(name)));
+        assert_eq!((found.mode() & 0o777, found.mtime(), number), (0o741, 77, before), "{unsynced:?}");
         assert_eq!(kernel::attribute(&path, key).ok(), value, "{unsynced:?}");
     }
 }
