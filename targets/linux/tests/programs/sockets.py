@@ -13,7 +13,15 @@ import termios
 import threading
 import time
 import urllib.request
-from socket import AF_INET, AF_INET6, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOCK_DGRAM, SOL_SOCKET
+from socket import (
+    AF_INET,
+    AF_INET6,
+    IPPROTO_IP,
+    IPPROTO_IPV6,
+    IPPROTO_TCP,
+    SOCK_DGRAM,
+    SOL_SOCKET,
+)
 
 from raw import block, call, packed, room, seconds, take_signal, text, timeval, vector
 from runner import (
@@ -670,10 +678,12 @@ def a_connection_holds_its_ports():
 def a_socket_that_does_not_wait_connects_again_after_a_refusal():
     address, client = unused_address(), socket.socket()
     client.settimeout(50)
+    poll = select.epoll()
+    poll.register(client, select.EPOLLOUT)
     print(attempt(client.connect, address))
     with socket.create_server(address) as server:
         print([attempt(client.connect, address) for _ in range(2)], client.send(b"x"), server.accept()[0].recv(1))
-    print(os.get_blocking(client.fileno()), client.get_inheritable())
+    print(os.get_blocking(client.fileno()), client.get_inheritable(), poll.poll(0) == [(client.fileno(), select.EPOLLOUT)])
 
 
 @program

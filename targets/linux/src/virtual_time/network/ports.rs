@@ -52,6 +52,8 @@ impl Network {
         if route(socket.host, address.ip()) != Ok(socket.host) {
             return Err(libc::EADDRNOTAVAIL);
         }
+        // As in Linux, the socket loses the address of its last connection also if the port is taken.
+        socket.local.set_ip(socket.requested.ip());
         self.take_port(id, address)?;
 
         let socket = self.existing(id)?;

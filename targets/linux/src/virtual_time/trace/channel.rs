@@ -73,9 +73,11 @@ pub fn set_option(socket: &impl AsRawFd, name: i32, value: &[u8]) -> Result<(), 
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error().raw_os_error().unwrap_or(libc::EINVAL)) }
 }
 
-fn set_buffer(socket: &impl AsRawFd) {
+/// Sets how much an end may have written, as far as [`FILLER`] still fits and blocks it.
+pub fn set_buffer(socket: &impl AsRawFd, size: usize) {
     // The kernel doubles it.
-    let _never = set_option(socket, libc::SO_SNDBUF, &(BUFFER as i32 / 2).to_ne_bytes());
+    let _never =
+        set_option(socket, libc::SO_SNDBUF, &(size.clamp(FILLER.len(), BUFFER) as i32 / 2).to_ne_bytes());
 }
 
 impl Channel {
@@ -96,8 +98,8 @@ impl Channel {
         let (of_program, end) = (File::from(borrow(process, kept)?), borrow(process, taken)?);
         call.substitute(libc::SYS_close, &[taken as u64]);
 
-        set_buffer(&of_program);
-        set_buffer(&end);
+        set_buffer(&of_program, BUFFER);
+        set_buffer(&end, BUFFER);
         let (inode, holder) = (of_program.metadata()?.ino(), (Rc::downgrade(process), kept));
         Ok(Ok((
             Channel {

@@ -5,6 +5,7 @@ pub mod batches;
 mod control;
 mod datagrams;
 pub mod options;
+mod renewal;
 pub(super) mod transfers;
 
 use super::transfer::Transfer;
@@ -33,7 +34,8 @@ impl Call<'_> {
         if network.may_have_closed && network.get(id).is_some_and(Socket::is_local) {
             network.settle();
         }
-        Some(id)
+        // Another thread may have closed it while this call waited.
+        network.get(id).and(Some(id))
     }
 
     /// Returns the descriptor with this number, and its socket if that belongs to the network.
@@ -78,30 +80,6 @@ impl Call<'_> {
         require(socket.is_ipv6 || address.is_ipv4(), libc::EAFNOSUPPORT)?;
         require(socket.is_ipv6 == address.is_ipv6() || socket.is_datagram(), libc::EINVAL)?;
         Ok(SocketAddr::new(address.ip().to_canonical(), address.port()))
-    }
-
-    /// Like [`Call::socket`], for a call that begins to use a socket. If its channel is spent, a new one takes the number of that.
-    fn renewed_socket(&mut self, number: i32) -> Result<(Transfer, Option<SocketId>), i32> {
-        let (end, id) = self.socket(number)?;
-        let is_spent = |socket: &Socket| matches!(socket.role, Role::Fresh) && socket.has_ended_writing();
-        let Some(id) =
-            id.filter(|id| self.waited.is_none() && self.shared.network.get(*id).is_some_and(is_spent))
-        else {
-            return Ok((end, id));
-        };
-
-        let (mut channel, new) = self.open_channel(end.descriptor.flags() & libc::SOCK_NONBLOCK)?;
-        self.system_call.enter_again();
-        let first =
-            |call, arguments: [i32; 3]| self.system_call.precede_with(call, &arguments.map(|it| it as u64));
-        let flags = if first(libc::SYS_fcntl, [number, libc::F_GETFD, 0]) == 0 { 0 } else { libc::O_CLOEXEC };
-        first(libc::SYS_dup3, [new, number, flags]);
-        first(libc::SYS_close, [new, 0, 0]);
-
-        self.scheduler.descriptors.forget(number as u32..=number as u32, None);
-        channel.seen_as(&self.scheduler.process(self.thread.leader).handle, number);
-        self.attach(id, (channel, number))?;
-        self.socket(number)
     }
 
     fn attach(&mut self, id: SocketId, (channel, number): (Channel, i32)) -> Outcome {

@@ -97,6 +97,9 @@ pub fn setsockopt(
         _ => {}
     }
     call.shared.network.set_option(id, option, value);
+    if option == (SOL_SOCKET, libc::SO_SNDBUF) {
+        channel::set_buffer(&end.descriptor.file, call.shared.network.existing(id)?.settings().send_buffer);
+    }
     Ok(Step::Return(0))
 }
 
