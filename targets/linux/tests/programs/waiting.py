@@ -265,6 +265,14 @@ def a_counter_waits_in_both_directions():
 
 
 @program
+def a_write_to_a_terminal_ends_a_wait_at_its_other_end():
+    for _ in range(50):
+        (reader, writer), poll = os.openpty(), select.epoll()
+        poll.register(reader, select.EPOLLIN)
+        print(os.write(writer, b"x"), len(poll.poll()), os.read(reader, 9))
+
+
+@program
 def a_change_of_a_directory_ends_a_wait_for_it():
     watch, created = C.inotify_init(), 0x100
     C.inotify_add_watch(watch, b".", created)

@@ -17,6 +17,7 @@ pub mod signals;
 pub mod sockets;
 pub mod splices;
 pub mod system;
+mod terminals;
 pub mod time;
 pub mod timers;
 mod transfer;

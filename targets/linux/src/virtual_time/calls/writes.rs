@@ -2,12 +2,12 @@
 
 use super::files::changes::{self, FileWrite};
 use super::transfer::{Transfer, without_blocking};
-use super::{Call, Outcome, Step, number_of, require, signal_files, sockets};
+use super::{Call, Outcome, Step, number_of, require, signal_files, sockets, terminals};
 use crate::virtual_time::schedule::descriptors::Kind;
 use crate::virtual_time::schedule::timers::TimerId;
 use crate::virtual_time::trace::{channel, streams};
 use libc::POLLOUT;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 
 pub fn write(call: &mut Call<'_>, number: i32, buffer: u64, length: u64) -> Outcome {
     let transfer = Transfer::new(call, number, vec![[buffer, length]])?;
@@ -76,6 +76,7 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
             require(!is_timer && signal_files::refresh(call, file).is_none(), libc::EINVAL)?;
             write_stream(call, transfer)
         }
+        Kind::Device if file.file.is_terminal() => terminals::write(call, transfer),
         Kind::Device | Kind::Pipe | Kind::Other => write_stream(call, transfer),
     }
 }

@@ -1,0 +1,23 @@
+//! Writes to pseudoterminals. A thread of the kernel carries their bytes to the other end, in real time.
+
+use super::transfer::Transfer;
+use super::{Call, Outcome, writes};
+use crate::virtual_time::trace::streams;
+use crate::virtual_time::trace::tracee::borrow;
+use std::io::IsTerminal;
+
+pub fn write(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
+    let outcome = writes::write_rest(call, transfer, call.done());
+
+    // A poll of a terminal without input waits for that thread. Nothing says which descriptor is the other end.
+    for process in &call.scheduler.processes {
+        let entries =
+            std::fs::read_dir(format!("/proc/{}/fd", process.leader.0)).into_iter().flatten().flatten();
+        let copies = entries
+            .filter_map(|entry| borrow(&process.handle, entry.file_name().to_str()?.parse().ok()?).ok());
+        copies.filter(IsTerminal::is_terminal).for_each(|terminal| _ = streams::has_data(&terminal));
+    }
+    // The other end may have echoed the bytes.
+    streams::has_data(&transfer.descriptor.file);
+    outcome
+}
