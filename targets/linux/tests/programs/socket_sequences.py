@@ -48,6 +48,11 @@ def state(end):
     return end.getsockopt(IPPROTO_TCP, socket.TCP_INFO, 1)[0] if end.type == SOCK_STREAM else None
 
 
+def datagram_peer_of_ipv6(end):
+    peer = attempt(end.getpeername)
+    return peer[0] if (end.type, end.family) == (SOCK_DGRAM, AF_INET6) and peer != "ENOTCONN" else ""
+
+
 class Sequence:
     """Sockets of one type. Each step takes one of them, and returns what it has chosen and what the call has answered."""
 
@@ -97,14 +102,15 @@ class Sequence:
         return address, attempt(end.bind, address)
 
     def listen(self, end):
+        # An older port may be in TIME_WAIT.
+        if state(end) == CLOSED and 0 < end.getsockname()[1] < self.port:
+            return False
         return self.keeps_side(end, "listens") and attempt(end.listen, STEPS)
 
     def connect(self, end):
-        if not self.keeps_side(end, "connects"):
+        # Linux would keep the source address of an earlier peer of the other family.
+        if not self.keeps_side(end, "connects") or datagram_peer_of_ipv6(end):
             return False
-        # Linux would keep a source address of the other family.
-        if (end.type, end.family) == (SOCK_DGRAM, AF_INET6):
-            self.dissolve(end)
 
         address = self.destination(end)
         result = attempt(end.connect, address)
@@ -115,6 +121,9 @@ class Sequence:
         return shown(address), result
 
     def dissolve(self, end):
+        # Linux would go on ignoring all senders of IPv6.
+        if datagram_peer_of_ipv6(end).startswith("::ffff:"):
+            return False
         self.fresh_port()
         self.connected.discard(end)
         return call("connect", end.fileno(), bytes(16), 16)

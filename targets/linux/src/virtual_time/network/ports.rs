@@ -17,6 +17,11 @@ pub fn route(host: Host, address: IpAddr) -> Result<Host, i32> {
     }
 }
 
+/// Returns the address that stands for all of a machine, with no port.
+pub fn any_address(is_ipv6: bool) -> SocketAddr {
+    SocketAddr::new(if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }, 0)
+}
+
 fn loopback(like: IpAddr) -> IpAddr {
     if like.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() }
 }
@@ -53,6 +58,7 @@ impl Network {
             return Err(libc::EADDRNOTAVAIL);
         }
         // As in Linux, the socket loses the address of its last connection also if the port is taken.
+        socket.requested = any_address(socket.is_ipv6);
         socket.local.set_ip(socket.requested.ip());
         self.take_port(id, address)?;
 

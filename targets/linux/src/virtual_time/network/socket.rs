@@ -1,13 +1,13 @@
 //! A TCP or UDP socket of a program, with its options.
 
-use super::ports::route;
+use super::ports::{any_address, route};
 use super::tcp::{BUFFER, Connection, Keepalive, SECOND, SEGMENT, Settings};
 use crate::virtual_time::NEVER;
 use crate::virtual_time::requests::Host;
 use crate::virtual_time::trace::channel::Channel;
 use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 
 /// Sockets are numbered in the order of their creation.
 pub type SocketId = u64;
@@ -99,10 +99,7 @@ impl Stream {
 
 impl Socket {
     pub fn new(host: Host, is_ipv6: bool, role: Role) -> Socket {
-        let any = SocketAddr::new(
-            if is_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() },
-            0,
-        );
+        let any = any_address(is_ipv6);
         Socket {
             host,
             is_ipv6,
