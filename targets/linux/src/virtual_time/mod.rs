@@ -33,7 +33,8 @@ mod storage;
 mod supervisor;
 #[cfg(target_arch = "x86_64")]
 mod table;
-#[cfg(all(test, target_arch = "x86_64"))]
+#[cfg(test)]
+#[cfg(target_arch = "x86_64")]
 mod tests;
 #[cfg(target_arch = "x86_64")]
 mod trace;

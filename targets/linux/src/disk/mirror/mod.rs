@@ -287,6 +287,7 @@ impl Mirror {
     }
 
     /// Makes a file durable, or with `None` the whole disk. `is_data_only` stands for fdatasync(2).
+    #[cfg(test)]
     pub fn sync(&mut self, file: Option<FileId>, is_data_only: bool) -> io::Result<()> {
         let sync = self.begin_sync(file, is_data_only)?;
         self.finish_sync(sync)

@@ -1,15 +1,15 @@
 //! The instructions with results that differ from run to run: `rdtsc`, `rdrand`, `rdseed`, and `cpuid` with the processor's id.
 //!
 //! The kernel lets `rdtsc` fault. The others are replaced with breakpoints when their code is mapped. Letting `cpuid` fault could
-//! hide them, but only some processors allow that, and code that was compiled for one processor does not ask.
+//! hide them, but only some processors allow that, and in a virtual machine it makes each stop several times as slow.
 #![expect(unsafe_code, reason = "memchr(3), cpuid")]
 
 use super::tracee::{Mapping, Registers, Tracee};
 use iced_x86::{Decoder, Instruction, Mnemonic, Register, RflagsBits};
 use std::collections::BTreeMap;
-use std::fs::Metadata;
+use std::fs::File;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::sync::{Mutex, PoisonError};
 
 const BREAKPOINT: u8 = 0xcc;
@@ -23,52 +23,87 @@ const LEAVES: [u64; 3] = [1, 0xb, 0x1f];
 /// The flags that `rdrand` clears, and the one by which it reports success.
 const FLAGS: u64 = 0x8d5;
 const CARRY: u64 = 1;
-/// How many bytes are searched at once, and how many around a candidate must be valid code.
+/// How many bytes are searched at once, and how many on each side of a candidate are decoded.
 const CHUNK: usize = 256 << 10;
-const CONTEXT: usize = 96;
+const CONTEXT: usize = 256;
 
-/// An offset in a mapping, and the bytes that are put there.
+/// An offset in a file, and the bytes that are put there.
 type Patch = (u64, Vec<u8>);
 
-/// The patches of each part of a file that was searched. Each node maps the same files at each start.
-static SEARCHED: Mutex<BTreeMap<[u64; 6], Vec<Patch>>> = Mutex::new(BTreeMap::new());
+/// The patches of each file that was searched. Each node maps the same files at each start.
+static SEARCHED: Mutex<BTreeMap<[u64; 4], Vec<Patch>>> = Mutex::new(BTreeMap::new());
 
 /// Puts breakpoints into the code of a program that was just executed, and into that of its loader.
 pub fn prepare_program(tracee: Tracee) {
     for Mapping { range, offset, path, .. } in
         tracee.mappings().into_iter().filter(|it| it.is_code && it.inode != 0)
     {
-        let file = std::fs::metadata(format!("/proc/{}/root{path}", tracee.0));
-        prepare(tracee, range, offset, file.ok().as_ref());
+        let by_path = File::open(format!("/proc/{}/root{path}", tracee.0));
+        // Only the program itself can be without a name.
+        let file = by_path.or_else(|_| File::open(format!("/proc/{}/exe", tracee.0)));
+        file.into_iter().for_each(|file| prepare(tracee, range.clone(), offset, &file));
     }
 }
 
 /// Puts breakpoints into code that is mapped privately, from this offset of a file.
-pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: Option<&Metadata>) {
-    let length = range.end - range.start;
-    let key = file.map(|it| [it.ino(), it.len(), it.ctime() as u64, it.ctime_nsec() as u64, offset, length]);
-    let searched = || SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
+pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
+    let Ok(status) = file.metadata() else { return };
+    let key = [status.ino(), status.len(), status.ctime() as u64, status.ctime_nsec() as u64];
+    let mut searched = SEARCHED.lock().unwrap_or_else(PoisonError::into_inner);
 
-    let known = key.and_then(|key| searched().get(&key).cloned());
-    let patches = known.unwrap_or_else(|| {
-        let of_chunk = |begin: u64| {
-            let code = tracee.code(range.start + begin, (CHUNK + 2 * CONTEXT).min((length - begin) as usize));
-            search(&code).into_iter().map(move |(place, bytes)| (begin + place, bytes))
-        };
-        (0..length).step_by(CHUNK).flat_map(of_chunk).collect()
-    });
-    patches.iter().for_each(|(place, bytes)| tracee.change_code(range.start + place, bytes));
-    searched().extend(key.map(|key| (key, patches)));
+    for (place, bytes) in searched.entry(key).or_insert_with(|| search_file(file, status.len())) {
+        let address = place.checked_sub(offset).map(|distance| range.start + distance);
+        address
+            .filter(|address| range.contains(address))
+            .into_iter()
+            .for_each(|address| tracee.change_code(address, bytes));
+    }
 }
 
-/// Returns the patches for some code, apart from its first bytes.
-fn search(code: &[u8]) -> Vec<Patch> {
+/// Returns the parts of a file in ELF that have code. An executable segment can also have constants, so sections are preferred.
+fn code_of(file: &File) -> Option<Vec<Range<u64>>> {
+    let words = |offset: u64| {
+        let mut bytes = [[0; 8]; 8];
+        file.read_exact_at(bytes.as_flattened_mut(), offset).ok().map(|()| bytes.map(u64::from_le_bytes))
+    };
+    let [.., segments, sections, _, counts] =
+        words(0).filter(|header| header[0].to_le_bytes().starts_with(b"\x7fELF\x02"))?;
+    let table = |begin: u64, size: u64, count: u64| {
+        (0..count & 0xffff).map_while(move |it| words(begin.checked_add(it * size)?))
+    };
+
+    // These are the flags `SHF_EXECINSTR` and `PF_X`.
+    let sections = table(sections, 64, counts >> 32).filter(|entry| entry[1] & 4 != 0);
+    let sections =
+        Vec::from_iter(sections.map(|[_, _, _, offset, size, ..]| offset..offset.saturating_add(size)));
+    let segments = table(segments, 56, counts).filter(|entry| entry[0] >> 32 & 1 != 0);
+    let segments = segments.map(|[_, offset, _, _, size, ..]| offset..offset.saturating_add(size));
+    Some(if sections.is_empty() { segments.collect() } else { sections })
+}
+
+fn search_file(file: &File, length: u64) -> Vec<Patch> {
+    let (mut patches, mut buffer) = (Vec::new(), vec![0; CHUNK + 2 * CONTEXT]);
+    for part in code_of(file).unwrap_or_default() {
+        for chunk in (part.start..part.end.min(length)).step_by(CHUNK) {
+            let begin = chunk.saturating_sub(CONTEXT as u64).max(part.start);
+            let code = &mut buffer[..(part.end.min(chunk + (CHUNK + CONTEXT) as u64) - begin) as usize];
+            let own = (chunk - begin) as usize..code.len().min((chunk - begin) as usize + CHUNK);
+            if file.read_exact_at(code, begin).is_ok() {
+                patches.extend(search(code, own).into_iter().map(|(place, bytes)| (begin + place, bytes)));
+            }
+        }
+    }
+    patches
+}
+
+/// Returns the patches for a range of some code.
+fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
     let mut patches = Vec::new();
     for opcode in [0xc7, 0xa2] {
-        let mut place = CONTEXT;
-        while place < code.len() {
+        let (mut place, end) = (range.start.max(1), range.end.min(code.len()));
+        while place < end {
             // SAFETY: the range is within the slice. The C library is quick in builds that are not optimised, too.
-            let found = unsafe { libc::memchr(code.as_ptr().add(place).cast(), opcode, code.len() - place) };
+            let found = unsafe { libc::memchr(code.as_ptr().add(place).cast(), opcode, end - place) };
             if found.is_null() {
                 break;
             }
@@ -87,12 +122,14 @@ fn search(code: &[u8]) -> Vec<Patch> {
 /// Its bytes also occur within other instructions and in tables. Decoding falls into step after a few instructions, and the
 /// neighbours must do what they do in real code: choose the leaf, or test for success.
 fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
-    let begin = place - CONTEXT;
+    let begin = place.saturating_sub(CONTEXT);
     let around = &code[begin..code.len().min(place + CONTEXT)];
     let all: Vec<Instruction> = Decoder::with_ip(64, around, begin as u64, 0).into_iter().collect();
     let index = all.iter().position(|it| it.next_ip() > place as u64)?;
     let (before, own, after) = (&all[index.saturating_sub(8)..index], &all[index], &all[index + 1..]);
-    if before.iter().any(Instruction::is_invalid) {
+    // Code in assembly language can have a table on one side. The first and the last instructions may be cut.
+    let sides = [&all[index.min(6)..index], &after[..after.len().saturating_sub(1)]];
+    if !sides.iter().any(|side| side.iter().all(is_usual)) {
         return None;
     }
 
@@ -116,6 +153,18 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     };
     bytes.resize(own.len(), NOP);
     Some((own.ip(), bytes))
+}
+
+/// Returns whether compilers produce such an instruction. A fifth of those in random bytes are not.
+fn is_usual(instruction: &Instruction) -> bool {
+    use Mnemonic::{Cmc, Enter, Hlt, Int, Int1, Iretd, Lahf, Loope, Loopne, Retf, Sahf, Scasd, Wait, Xlatb};
+    let is_obsolete = matches!(
+        instruction.mnemonic(),
+        Cmc | Enter | Int | Int1 | Iretd | Lahf | Loope | Loopne | Retf | Sahf | Scasd | Wait | Xlatb
+    );
+    let has_old_segment = matches!(instruction.segment_prefix(), Register::ES | Register::SS | Register::GS);
+    instruction.mnemonic() == Hlt
+        || !(instruction.is_invalid() || instruction.is_privileged() || is_obsolete || has_old_segment)
 }
 
 /// Executes the instruction that a breakpoint has replaced, if a thread has stopped at one of ours. Returns whether it has.
@@ -175,4 +224,44 @@ pub fn emulate_counter(tracee: Tracee, now: u64) -> bool {
         ..registers
     });
     true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::Rng;
+
+    /// `rdrand rax`, and a jump if it has succeeded.
+    const TESTED: [u8; 6] = [0x48, 0x0f, 0xc7, 0xf0, 0x72, 0x02];
+
+    fn patches(before: &[u8], after: &[u8]) -> Vec<Patch> {
+        search(&[before, &TESTED, after].concat(), before.len()..before.len() + TESTED.len())
+    }
+
+    #[test]
+    fn an_instruction_is_replaced_but_not_the_same_bytes_in_a_table_or_in_a_constant() {
+        let (code, mut rng) = ([0x48, 0x89, 0xd8].repeat(100), Rng::new(1));
+        let mut table = || Vec::from_iter((0..40).flat_map(|_| rng.bits().to_le_bytes()));
+        assert_eq!(patches(&code, &table()), [(300, vec![BREAKPOINT, RANDOM, 0x80, NOP])]);
+        assert_eq!(patches(&[&code[..], &[0x48, 0xb8, 0, 0]].concat(), &code), []);
+        for _ in 0..tiers::scaled(1_000, 50_000) {
+            assert_eq!(patches(&table(), &table()), []);
+        }
+    }
+
+    #[test]
+    fn a_file_with_damaged_headers_is_searched_without_a_panic() {
+        let (whole, file, mut rng) =
+            (std::fs::read("/bin/sh").unwrap(), tempfile::tempfile().unwrap(), Rng::new(1));
+        for round in 0..tiers::scaled(30, 2_000) {
+            file.write_all_at(&whole, 0).unwrap();
+            assert!(code_of(&file).is_some_and(|parts| !parts.is_empty()));
+            let place =
+                if round % 2 == 0 { rng.below(64) } else { whole.len() as u64 - rng.between(8, 1_500) };
+            file.write_all_at(&rng.bits().to_le_bytes(), place).unwrap();
+            assert!(
+                search_file(&file, whole.len() as u64).iter().all(|(place, _)| *place < whole.len() as u64)
+            );
+        }
+    }
 }

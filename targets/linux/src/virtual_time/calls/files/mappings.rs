@@ -20,12 +20,7 @@ pub fn mmap(
     let (descriptor, address) = (call.descriptor(number)?, call.execute()?);
 
     if !is_shared {
-        instructions::prepare(
-            call.tracee,
-            address..address + length,
-            offset,
-            descriptor.file.metadata().ok().as_ref(),
-        );
+        instructions::prepare(call.tracee, address..address + length, offset, &descriptor.file);
     } else if let Some((_, disk)) = call.shared.files.disk_of(descriptor.id) {
         if access & libc::PROT_WRITE == 0 {
             call.machine.protected.insert((address, descriptor.id), address + length);
