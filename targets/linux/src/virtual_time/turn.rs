@@ -183,7 +183,7 @@ impl Turn<'_> {
 
     /// Looks whether the thread spins in a loop of at most this length; `None` if it just goes on.
     fn examine(&mut self, longest: usize) -> Option<Halt> {
-        match spins::examine(self.thread.tracee, longest) {
+        match spins::examine(self.thread.tracee, longest, &mut self.scheduler.entropy) {
             Finding::Spins(length) => {
                 self.thread.spins_in = Some(length);
                 // Each further look at a long loop is slow.

@@ -286,14 +286,15 @@ impl Mirror {
         Ok(())
     }
 
-    /// Makes a file durable, or with `None` the whole disk. `is_data_only` stands for fdatasync(2).
+    /// Begins a sync, and ends it at once.
     #[cfg(test)]
     pub fn sync(&mut self, file: Option<FileId>, is_data_only: bool) -> io::Result<()> {
         let sync = self.begin_sync(file, is_data_only)?;
         self.finish_sync(sync)
     }
 
-    /// Begins what [`Mirror::sync`] does. The sync covers the changes so far, and makes nothing durable yet.
+    /// Begins to sync a file, or with `None` the whole disk. `is_data_only` stands for fdatasync(2).
+    /// The sync covers the changes so far, and makes nothing durable yet.
     pub fn begin_sync(&mut self, file: Option<FileId>, is_data_only: bool) -> io::Result<PendingSync> {
         let scope = match file.map(|file| self.twins.get(&file)) {
             None => SyncScope::Everything,

@@ -33,7 +33,7 @@ pub struct Scheduler {
     /// What the monotonic clock has shown to the program last: a little more than the true value if readings have passed it.
     pub shown: u64,
     pub order: Order,
-    /// The results of `rdrand`.
+    /// The results of `rdrand`, and the points at which spinning threads are stopped.
     pub entropy: Rng,
     /// Whether a program has requested signals that the kernel sends by itself, such as `SIGIO`.
     pub has_async_signals: bool,

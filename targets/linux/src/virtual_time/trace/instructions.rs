@@ -119,8 +119,8 @@ fn search(code: &[u8], range: Range<usize>) -> Vec<Patch> {
 
 /// Returns the patch for the instruction with this byte, if it is one of ours.
 ///
-/// Its bytes also occur within other instructions and in tables. Decoding falls into step after a few instructions, and the
-/// neighbours must do what they do in real code: choose the leaf, or test for success.
+/// Its bytes also occur within other instructions and in tables. Decoding falls into step after a few instructions. Next to a table,
+/// the neighbours must do what they do in real code: choose the leaf, or test for success.
 fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     let begin = place.saturating_sub(CONTEXT);
     let around = &code[begin..code.len().min(place + CONTEXT)];
@@ -129,7 +129,8 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     let (before, own, after) = (&all[index.saturating_sub(8)..index], &all[index], &all[index + 1..]);
     // Code in assembly language can have a table on one side. The first and the last instructions may be cut.
     let sides = [&all[index.min(6)..index], &after[..after.len().saturating_sub(1)]];
-    if !sides.iter().any(|side| side.iter().all(is_usual)) {
+    let sides_with_code = sides.iter().filter(|side| side.iter().all(is_usual)).count();
+    if sides_with_code == 0 {
         return None;
     }
 
@@ -140,13 +141,13 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     let uses_carry = |it: &&Instruction| (it.rflags_read() | it.rflags_modified()) & RflagsBits::CF != 0;
     let is_tested =
         after.iter().take(6).find(uses_carry).is_some_and(|it| it.rflags_read() == RflagsBits::CF);
-    // Some programs ignore a failure. Their result is taken at once.
     let register = own.op0_register();
-    let takes_result = |it: &Instruction| it.mnemonic() == Mnemonic::Mov && it.op1_register() == register;
 
     let mut bytes = match own.mnemonic() {
-        Mnemonic::Cpuid if before.iter().any(chooses_leaf) => vec![BREAKPOINT, IDENTITY],
-        Mnemonic::Rdrand | Mnemonic::Rdseed if is_tested || after.iter().take(4).any(takes_result) => {
+        Mnemonic::Cpuid if sides_with_code == 2 || before.iter().any(chooses_leaf) => {
+            vec![BREAKPOINT, IDENTITY]
+        }
+        Mnemonic::Rdrand | Mnemonic::Rdseed if sides_with_code == 2 || is_tested => {
             vec![BREAKPOINT, RANDOM, (register.size() << 4 | register.number()) as u8]
         }
         _ => return None,
@@ -172,17 +173,8 @@ pub fn emulate_replaced(tracee: Tracee, random: impl FnOnce() -> u64) -> bool {
     let mut registers = tracee.registers();
     match tracee.code(registers.rip.wrapping_sub(1), 3)[..] {
         [BREAKPOINT, IDENTITY, ..] => {
-            let leaf = registers.rax as u32;
-            #[allow(unused_unsafe, clippy::allow_attributes, reason = "older versions of Rust need it")]
-            // SAFETY: each processor of this kind has the instruction.
-            let mut result = unsafe { std::arch::x86_64::__cpuid_count(leaf, registers.rcx as u32) };
-            match leaf {
-                1 => result.ebx &= 0x00ff_ffff,
-                0xb | 0x1f => result.edx = 0,
-                _ => {}
-            }
             [registers.rax, registers.rbx, registers.rcx, registers.rdx] =
-                [result.eax, result.ebx, result.ecx, result.edx].map(u64::from);
+                identify(registers.rax as u32, registers.rcx as u32).map(u64::from);
             registers.rip += 1;
         }
         [BREAKPOINT, RANDOM, operand] => {
@@ -198,6 +190,22 @@ pub fn emulate_replaced(tracee: Tracee, random: impl FnOnce() -> u64) -> bool {
     }
     tracee.set_registers(&registers);
     true
+}
+
+/// Returns what `cpuid` gives on the first processor. The C library asks hundreds of times, which is slow in a virtual machine.
+fn identify(leaf: u32, subleaf: u32) -> [u32; 4] {
+    static KNOWN: Mutex<BTreeMap<(u32, u32), [u32; 4]>> = Mutex::new(BTreeMap::new());
+    *KNOWN.lock().unwrap_or_else(PoisonError::into_inner).entry((leaf, subleaf)).or_insert_with(|| {
+        #[allow(unused_unsafe, clippy::allow_attributes, reason = "older versions of Rust need it")]
+        // SAFETY: each processor of this kind has the instruction.
+        let mut result = unsafe { std::arch::x86_64::__cpuid_count(leaf, subleaf) };
+        match leaf {
+            1 => result.ebx &= 0x00ff_ffff,
+            0xb | 0x1f => result.edx = 0,
+            _ => {}
+        }
+        [result.eax, result.ebx, result.ecx, result.edx]
+    })
 }
 
 fn general(registers: &mut Registers, number: u8) -> &mut u64 {

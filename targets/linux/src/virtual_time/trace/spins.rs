@@ -1,9 +1,11 @@
 //! Stops a thread that spins on memory at a point that does not depend on real time.
 //!
 //! If a round of a loop leaves all registers and all memory as they were, it does not matter how many rounds have run. So the
-//! thread is stepped through one round to prove that, and then on to a state that is chosen by its registers alone.
+//! thread is stepped through one round to prove that, and then on to a state that the seed chooses by its registers. Always the same
+//! one would not do: the thread may hold a lock there.
 
 use super::tracee::{Registers, Stop, Tracee};
+use history::Rng;
 use iced_x86::{Decoder, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 use std::collections::BTreeMap;
 
@@ -36,7 +38,7 @@ fn state(registers: &Registers) -> State {
 }
 
 /// Looks for a loop of at most `longest` instructions in which a stopped thread spins.
-pub fn examine(tracee: Tracee, longest: usize) -> Finding {
+pub fn examine(tracee: Tracee, longest: usize, rng: &mut Rng) -> Finding {
     // The kernel would reset the program's handler if the signal of a step were blocked.
     let blocked = tracee.blocked_signals();
     tracee.block_signals(blocked & !(1 << (libc::SIGTRAP - 1)));
@@ -45,8 +47,8 @@ pub fn examine(tracee: Tracee, longest: usize) -> Finding {
         // Equal registers can stand for different memory.
         let mut sorted: Vec<(&State, usize)> = states.iter().zip(0..).collect();
         sorted.sort_unstable();
-        let unique = sorted.chunk_by(|one, other| one.0 == other.0).find(|equal| equal.len() == 1);
-        (0..unique.ok_or(Finding::Works)?[0].1).try_for_each(|_| step(tracee))?;
+        let unique = sorted.chunk_by(|one, other| one.0 == other.0).filter(|equal| equal.len() == 1);
+        (0..rng.pick(&Vec::from_iter(unique)).ok_or(Finding::Works)?[0].1).try_for_each(|_| step(tracee))?;
         Ok(Finding::Spins(states.len()))
     });
     tracee.block_signals(blocked);
