@@ -127,6 +127,15 @@ fn patch_at(code: &[u8], place: usize) -> Option<Patch> {
     let all: Vec<Instruction> = Decoder::with_ip(64, around, begin as u64, 0).into_iter().collect();
     let index = all.iter().position(|it| it.next_ip() > place as u64)?;
     let (before, own, after) = (&all[index.saturating_sub(8)..index], &all[index], &all[index + 1..]);
+    // Code that repeats itself can keep a decoder out of step, but not one from each offset.
+    let agrees = |skipped: usize| {
+        let decoder = Decoder::with_ip(64, &around[skipped..], (begin + skipped) as u64, 0);
+        decoder.into_iter().any(|it| it.ip() == own.ip())
+    };
+    if begin > 0 && !(1..8).all(agrees) {
+        return None;
+    }
+
     // Code in assembly language can have a table on one side. The first and the last instructions may be cut.
     let sides = [&all[index.min(6)..index], &after[..after.len().saturating_sub(1)]];
     let sides_with_code = sides.iter().filter(|side| side.iter().all(is_usual)).count();
@@ -248,10 +257,10 @@ mod tests {
 
     #[test]
     fn an_instruction_is_replaced_but_not_the_same_bytes_in_a_table_or_in_a_constant() {
-        let (code, mut rng) = ([0x48, 0x89, 0xd8].repeat(100), Rng::new(1));
+        let (code, mut rng) = ([0x48, 0x89, 0xc3].repeat(100), Rng::new(1));
         let mut table = || Vec::from_iter((0..40).flat_map(|_| rng.bits().to_le_bytes()));
         assert_eq!(patches(&code, &table()), [(300, vec![BREAKPOINT, RANDOM, 0x80, NOP])]);
-        assert_eq!(patches(&[&code[..], &[0x48, 0xb8, 0, 0]].concat(), &code), []);
+        assert_eq!(patches(&[&[0x48, 0x89, 0xd8].repeat(100)[..], &[0x48, 0xb8, 0, 0]].concat(), &code), []);
         for _ in 0..tiers::scaled(1_000, 50_000) {
             assert_eq!(patches(&table(), &table()), []);
         }
