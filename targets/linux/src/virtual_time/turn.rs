@@ -58,7 +58,10 @@ impl Turn<'_> {
         if thread.stops.0 != scheduler.clocks.monotonic {
             let stops = if thread.stops.1 > MAX_STOPS { MAX_STOPS - STOPS_OF_BUSY } else { 0 };
             thread.stops = (scheduler.clocks.monotonic, stops);
+            thread.throttled_turns =
+                if thread.is_throttled { thread.throttled_turns.saturating_add(1) } else { 0 };
         }
+        thread.is_throttled = false;
 
         let mut turn = Turn { scheduler, machine, thread: &mut thread, has_stirred: false };
         let end = std::iter::repeat_with(|| turn.step()).find(|next| *next != Next::Continues);
@@ -92,7 +95,7 @@ impl Turn<'_> {
     }
 
     fn pause(&mut self, time: u64) -> Next {
-        self.thread.deadline = self.scheduler.after(time);
+        (self.thread.deadline, self.thread.is_throttled) = (self.scheduler.after(time), true);
         Next::Waits
     }
 

@@ -10,6 +10,8 @@ use std::cell::OnceCell;
 
 const ALL_BITS: u32 = u32::MAX;
 const PAGE: u64 = 4096;
+/// After so many turns without a wait of its own, a thread gives way to those that it wakes.
+const LONGEST_RUN: u32 = 32;
 
 /// A word in the caller's memory.
 #[derive(Clone, Copy)]
@@ -28,6 +30,9 @@ pub fn futex(
     other: u64,
     last: u32,
 ) -> Outcome {
+    if let Some(Waiting::Woken(count)) = call.waited {
+        return Ok(Step::Return(count as i64));
+    }
     let is_shared = operation & libc::FUTEX_PRIVATE_FLAG == 0;
     let (futex, other) = (Futex { address, is_shared }, Futex { address: other, is_shared });
     let clock = if operation & libc::FUTEX_CLOCK_REALTIME == 0 { Clock::Monotonic } else { Clock::TimeOfDay };
@@ -57,6 +62,12 @@ pub fn futex(
         }
         _ => return Err(libc::ENOSYS),
     };
+
+    // Linux prefers a thread that has slept. Otherwise a busy one could take a lock back each time, as it does that of Python.
+    if woken > 0 && call.thread.throttled_turns >= LONGEST_RUN {
+        (call.thread.deadline, call.thread.is_throttled) = (call.scheduler.after(1), true);
+        return Ok(Step::Wait(Waiting::Woken(woken)));
+    }
     Ok(Step::Return(woken as i64))
 }
 

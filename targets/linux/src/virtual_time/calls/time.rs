@@ -68,6 +68,7 @@ impl Call<'_> {
         *waits = waits.saturating_add(self.machine.profile.hurries_clock_loops.into());
         let doublings = (*waits / CLOCK_WAITS_PER_DOUBLING).min(16);
         self.thread.deadline = self.scheduler.after((RESOLUTION << doublings).min(LONGEST_IDLE_PAUSE));
+        self.thread.is_throttled = true;
         true
     }
 

@@ -65,6 +65,9 @@ pub struct Thread {
     pub idle_calls: u32,
     /// The last instant at which it has run, and its stops at that instant.
     pub stops: (u64, u32),
+    /// Whether it waits only so that time passes, and at how many instants in a row it has done so.
+    pub is_throttled: bool,
+    pub throttled_turns: u32,
     /// The length of the loop in which it was switched away.
     pub spins_in: Option<usize>,
 }
@@ -82,6 +85,8 @@ pub struct Streak {
 #[derive(Debug)]
 pub enum Waiting {
     Sleep,
+    /// The turn of the threads that it has woken, of which there are so many.
+    Woken(usize),
     /// A thread of its process that blocks.
     Doze,
     /// A signal, or the end of a child.
@@ -160,6 +165,8 @@ impl Thread {
             idle_calls: 0,
             stops: (0, 0),
             spins_in: None,
+            is_throttled: false,
+            throttled_turns: 0,
         }
     }
 
