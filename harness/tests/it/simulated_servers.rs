@@ -132,19 +132,28 @@ fn a_run_with_tls_repeats_exactly() {
 
 #[test]
 #[ignore = "real: needs Python and namespaces"]
-fn a_call_that_the_simulator_cannot_follow_is_no_verdict() {
+fn what_the_simulator_cannot_follow_is_named_and_is_no_verdict() {
     let directory = TempDir::new().expect("there is a temporary directory");
-    let code = "import os, threading, time; threading.Timer(9, print).start(); os.execv('/bin/sleep', ['sleep', '99'])";
-    let definition = format!(
-        "name = 'threads'\nnodes = 1\n[[process]]\nname = 'a'\nstart = ['python3', '-c', {code:?}]\nports.client = 1\n\
-         [client]\ndriver = 'redis'\n[guarantees]\nregister = 'linearizable'\nfaults = []"
+    let definition = "name = 'odd'\nnodes = 1\n[[process]]\nname = 'a'\nstart = ['./a.out']\nports.client = 1\n\
+                      [client]\ndriver = 'redis'\n[guarantees]\nregister = 'linearizable'\nfaults = []";
+    let (file, code) = (
+        directory.path().join("odd.toml"),
+        "#include <unistd.h>\nint main(void) { return syscall(425, 0, 0); }",
     );
-    let file = directory.path().join("threads.toml");
     fs::write(&file, definition).expect("the directory is ours");
+    fs::write(directory.path().join("a.c"), code).expect("the directory is ours");
 
-    let why = "n1: a process with several threads executes another program";
-    let ended = expect(&format!("test {} --on sim", file.display()), directory.path(), 255, why);
-    assert!(ended.err.contains("--on netns") && !ended.out.contains("INVALID"), "{}", ended.transcript());
+    // The first program is where the simulator puts its clocks.
+    for (options, why, further) in [
+        ("a.c -no-pie -Wl,-Ttext-segment=0x70000000", "n1: its memory cannot be changed", "--on netns"),
+        ("a.c", "cannot start node n1", "on n1, the system call io_uring_setup is absent"),
+    ] {
+        let compiled =
+            std::process::Command::new("cc").args(options.split(' ')).current_dir(&directory).status();
+        assert!(compiled.is_ok_and(|status| status.success()));
+        let ended = expect(&format!("test {} --on sim", file.display()), directory.path(), 255, why);
+        assert!(ended.err.contains(further) && !ended.out.contains("INVALID"), "{}", ended.transcript());
+    }
 }
 
 #[test]
