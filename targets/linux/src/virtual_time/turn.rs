@@ -209,7 +209,13 @@ impl Turn<'_> {
 
     /// Lets the thread make a call again in which it has slept.
     fn leave_kernel(&mut self) -> Halt {
-        let number = SystemCall::of(self.thread.tracee).number();
+        // On a busy machine, a thread also looks asleep if it was preempted just before it found that it need not sleep.
+        let call = SystemCall::of(self.thread.tracee);
+        if !call.was_interrupted() {
+            return Halt::At(Stop::Event(libc::PTRACE_EVENT_STOP));
+        }
+
+        let number = call.number();
         // A named pipe that is older than the sandbox shows only now.
         let is_open =
             [libc::SYS_open, libc::SYS_openat, libc::SYS_creat, libc::SYS_openat2].contains(&number);

@@ -96,3 +96,22 @@ fn absent_and_undecided_calls_are_named() {
     assert_eq!(named, expected.map(|text| format!("the system call {text}")));
     assert_eq!(ending.text, "Function not implemented");
 }
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_call_that_blocks_in_the_kernel_all_the_same_is_made_again_and_named() {
+    // Opening a file waits until another descriptor gives up its lease.
+    let code = r#"static int leased;
+    static void *other(void *unused) { usleep(3000); close(leased); return 0; }
+    int main(void) {
+        pthread_t thread;
+        signal(SIGIO, SIG_IGN); leased = open("main.c", O_RDONLY); fcntl(leased, F_SETLEASE, F_RDLCK);
+        pthread_create(&thread, 0, other, 0);
+        printf("%d", open("main.c", O_WRONLY) > 0);
+    }"#;
+    let [ending] = run(code, "-D_GNU_SOURCE -include fcntl.h", [1]);
+    assert!(
+        ending.text == "1" && ending.differences.iter().any(|it| it.contains("openat has blocked")),
+        "{ending:?}"
+    );
+}

@@ -4,6 +4,7 @@
 //! thread is stepped through one round to prove that, and then on to a state that the seed chooses by its registers. Always the same
 //! one would not do: the thread may hold a lock there.
 
+use super::system_call::RESTARTS;
 use super::tracee::{Registers, Stop, Tracee};
 use history::Rng;
 use iced_x86::{Decoder, FlowControl, Instruction, InstructionInfoFactory, Mnemonic, OpAccess, Register};
@@ -14,8 +15,6 @@ const FLAGS: u64 = 0xcd5;
 
 /// The flag that makes the processor step.
 const TRAP: u64 = 0x100;
-/// The results of a call that is to be made again.
-const RESTARTS: std::ops::RangeInclusive<i64> = -516..=-512;
 
 /// The general registers in the order of their numbers, the address of the next instruction, and the flags.
 type State = [u64; 18];

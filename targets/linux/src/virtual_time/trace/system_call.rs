@@ -9,6 +9,8 @@ const NONE: u64 = u64::MAX;
 
 /// The error of a call that a pending signal has ended before it did anything. Programs never see it.
 pub const ERESTARTSYS: i32 = 512;
+/// The results of a call that is to be made again.
+pub(super) const RESTARTS: std::ops::RangeInclusive<i64> = -516..=-512;
 
 /// A call with the registers that its thread had at its beginning.
 #[derive(Debug, Clone, Copy)]
@@ -30,6 +32,12 @@ impl SystemCall {
     pub fn arguments(&self) -> [u64; 6] {
         let Registers { rdi, rsi, rdx, r10, r8, r9, .. } = self.registers;
         [rdi, rsi, rdx, r10, r8, r9]
+    }
+
+    /// Returns whether a thread that was stopped by force has left this call without completing it.
+    pub fn was_interrupted(&self) -> bool {
+        let result = self.registers.rax as i64;
+        self.number() >= 0 && (RESTARTS.contains(&result) || result == -i64::from(libc::EINTR))
     }
 
     /// Returns the address of the instruction behind it.
