@@ -4,6 +4,7 @@ use crate::control::namespaces::NamespaceFaults;
 use crate::control::node_control::NodeControl;
 use crate::members::Members;
 use crate::message_logs;
+use crate::node::calm::Calm;
 use crate::node::{Node, ProcessState};
 use crate::platform::{Hosts, Placement};
 use cluster::internal::AFTER_INIT;
@@ -36,6 +37,8 @@ pub struct ClusterState {
     pub members: Members,
     /// The channel to the harness, for events such as fault results and unexpected exits.
     pub events: mpsc::Sender<Reported>,
+    /// How long there was no fault, and no status has changed.
+    pub calm: Calm,
 }
 
 /// How much longer than one node a whole cluster may take to start and to elect a leader.
@@ -92,7 +95,16 @@ impl ClusterState {
         }
 
         let (members, namespace_faults) = (Members::new(ids, spares), NamespaceFaults::default());
-        Ok(ClusterState { system, hosts, control, namespace_faults, nodes, members, events })
+        Ok(ClusterState {
+            system,
+            hosts,
+            control,
+            namespace_faults,
+            nodes,
+            members,
+            events,
+            calm: Calm::begin(),
+        })
     }
 
     /// Starts every node except the spares. Waits until all of them serve clients and, in a system with leaders, one is
@@ -108,7 +120,9 @@ impl ClusterState {
         }
 
         // Nodes in containers exit if their status is not requested for some seconds, and other nodes may take longer to start.
-        self.nodes.values().for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status())));
+        self.nodes
+            .values()
+            .for_each(|node| drop(tokio::spawn(Arc::clone(node).poll_status(self.calm.clone()))));
 
         let (count, limit) = (members.len(), self.system.start_timeout() + ELECTION_TIMEOUT);
         let (mut deadline, late_stages) = (Instant::now(), stages.split_off(&AFTER_INIT));
@@ -138,6 +152,7 @@ impl ClusterState {
                     error
                 });
             }
+            self.calm.end();
             sleep(Duration::from_millis(10)).await;
         }
 

@@ -254,7 +254,10 @@ impl<G: Platform> LiveCluster<G> {
 
         let mounted = if has_lossy_disks { injector.mount_disks() } else { Ok(()) };
         let mounted = mounted.and_then(|()| injector.lossy_disks.set_model(disk_model));
-        running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
+        // In the simulator, a failure of a disk itself ends the world.
+        if cluster.hosts.simulation().is_none() {
+            running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
+        }
 
         // On a thread of the runtime, because this one may be in another network namespace than the nodes.
         let started = running.runtime.spawn(async move {

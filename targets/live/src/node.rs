@@ -1,5 +1,6 @@
 //! Starts, signals, observes and reaps the processes of one node.
 
+pub(crate) mod calm;
 pub(crate) mod log_lines;
 mod panics;
 mod process_state;
@@ -11,6 +12,7 @@ pub use process_state::{NodeProcess, ProcessState, Serving};
 use crate::control::node_control::NodeControl;
 use crate::members::JoinedCluster;
 use crate::platform::{ChildProcess, Hosts};
+use calm::Calm;
 use cluster::internal::Reported;
 use cluster::internal::without_colours;
 use cluster::{ClockTimes, ClusterEvent, NodeConfig, NodeStatus, System};
@@ -616,7 +618,8 @@ impl Node {
 
     /// Requests the node's status regularly and records it, and limits the size of its log and of that of its client programs,
     /// until the task is cancelled.
-    pub async fn poll_status(self: Arc<Self>) {
+    pub async fn poll_status(self: Arc<Self>, calm: Calm) {
+        let mut known = None;
         let logs = [self.log.clone(), self.log.with_file_name(cluster::CLIENT_LOG)];
         loop {
             let running =
@@ -634,12 +637,20 @@ impl Node {
                     false
                 });
             }
+            let leads = self.state(|state| Some(state.serving.as_ref()?.status.as_ref()?.primary));
+            if std::mem::replace(&mut known, leads) != leads {
+                calm.end();
+            }
+
             for log in logs.clone().into_iter().filter(|log| log_file::is_too_large(log)) {
                 if let Err(error) = self.run_blocking(move |_| log_file::shorten(&log)).await {
                     tracing::debug!("cannot shorten a log of {}: {error}", self.id());
                 }
             }
             sleep(self.status_interval()).await;
+            if self.hosts.simulation().is_some() {
+                calm.pause().await;
+            }
         }
     }
 

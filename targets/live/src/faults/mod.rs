@@ -67,6 +67,7 @@ pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<
         let with_crash_point = injector.crash_points.of_next_fault(&fault);
         let observation = inject(&injector, fault.clone()).await;
         injector.pending.fetch_sub(1, Ordering::SeqCst);
+        injector.cluster.calm.end();
 
         let events = injector.cluster.events.clone();
         tokio::spawn(async move {

@@ -5,6 +5,7 @@
 //! to the whole process tree.
 
 mod journal;
+mod leadership;
 mod members;
 mod names;
 mod simulated_setup;
@@ -18,6 +19,7 @@ pub use unit::{UnitArgs, run as run_unit};
 use crate::command;
 use crate::description::sections::Process;
 use crate::variables::Variables;
+use leadership::Leadership;
 use linux::clock::ClockObserver;
 use linux::clock::internal::clock_handler;
 use linux::disk::internal::{sync_handler, sync_lossy_disk};
@@ -50,8 +52,6 @@ use user::User;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node is probed: whether it is ready, and whether it is the leader.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
-/// How often it is probed whether it is the leader in the simulator, where the probes would be most of its work.
-const SIMULATED_PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// After this time of a start, the probe runs only every [`SLOW_PROBE_INTERVAL`], which leaves the processors to the system.
 const SLOW_START: Duration = Duration::from_secs(5);
 const SLOW_PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -440,24 +440,17 @@ impl NodeSpec {
         let variables = self.variables.clone();
         let administrator = self.members.clone().map(|spec| Administrator { spec, variables, clients });
         let administrator = administrator.map(Administrator::start).transpose()?;
-        let leads = Arc::new(AtomicBool::new(false));
-        if let Some(probe) = self.leader.clone() {
-            let (variables, leads) = (self.variables.clone(), Arc::clone(&leads));
-            leads.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
-            let interval = if is_inside() { SIMULATED_PROBE_INTERVAL } else { PROBE_INTERVAL };
-            thread::spawn(move || {
-                loop {
-                    sleep(interval);
-                    leads.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
-                }
-            });
-        }
+        // In the simulator, regular probes would be most of the node's work.
+        let interval = (!is_inside()).then_some(PROBE_INTERVAL);
+        let mut leadership =
+            self.leader.clone().map(|probe| Leadership::watch(probe, self.variables.clone(), interval));
         thread::spawn(move || {
             for stream in listener.incoming() {
                 lease.renew();
+                let leader = leadership.as_mut().is_some_and(Leadership::leads);
                 let times = clocks.iter_mut().find_map(ClockObserver::times);
                 let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
-                let status = SupervisorStatus { leader: leads.load(Ordering::Relaxed), clocks };
+                let status = SupervisorStatus { leader, clocks };
                 let line = serde_json::to_string(&status).unwrap_or_default() + "\n";
                 // The harness may have stopped waiting.
                 let Ok(mut stream) = stream else { continue };

@@ -30,7 +30,16 @@ impl Scheduler {
         };
         let clocks = parent.and_then(|parent| self.process(parent.leader).clocks.clone());
         let (rng, suspends) = (Rng::new(self.seeds.bits()), parent.filter(|_| suspends).map(|it| it.tracee));
-        self.processes.push(Process { leader: tracee, id, handle, rng, clocks, suspends, used: 0 });
+        self.processes.push(Process {
+            leader: tracee,
+            id,
+            handle,
+            rng,
+            clocks,
+            suspends,
+            used: 0,
+            stat: None,
+        });
 
         for file in &mut self.signal_files {
             let is_inherited = parent.is_some_and(|parent| file.users.contains(&parent.leader));

@@ -27,6 +27,8 @@ pub struct Process {
     pub suspends: Option<Tracee>,
     /// The virtual processor time of all its threads.
     pub used: u64,
+    /// Its true file `stat` in `/proc`, once it has read its own. Some servers do that many times a second.
+    pub stat: Option<File>,
 }
 
 #[derive(Debug)]

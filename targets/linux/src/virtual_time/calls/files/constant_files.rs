@@ -5,6 +5,7 @@ use crate::virtual_time::calls::time::TICK;
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require, result_of};
 use crate::virtual_time::schedule::clock::SECOND;
 use crate::virtual_time::trace::vdso::ZEROS;
+use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -138,12 +139,17 @@ fn uuid(bits: u128) -> String {
 fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> {
     let own = if process == "self" { call.scheduler.process(call.thread.leader).id } else { call.thread.id };
     let id = process.parse().unwrap_or(own);
-    let real = |name| {
-        let bytes = std::fs::read(format!("/proc/{}/root/proc/{id}/{name}", call.tracee.0)).ok()?;
-        Some(String::from_utf8_lossy(&bytes).into_owned())
+    let tracee = call.tracee;
+    let real = |name| File::open(format!("/proc/{}/root/proc/{id}/{name}", tracee.0)).ok();
+    let text = |file: &File| {
+        let mut bytes = [0; 8 << 10];
+        file.read_at(&mut bytes, 0).ok().map(|length| String::from_utf8_lossy(&bytes[..length]).into_owned())
     };
 
-    let stat = real("stat")?;
+    let kept =
+        if process == "self" { &mut call.scheduler.process(call.thread.leader).stat } else { &mut None };
+    *kept = kept.take().or_else(|| real("stat"));
+    let stat = text(kept.as_ref()?)?;
     let (head, fields) =
         stat.rsplit_once(") ").map(|(head, rest)| (head, Vec::from_iter(rest.split(' '))))?;
     let state = match call.scheduler.threads.iter().find(|thread| thread.id == id) {
@@ -166,7 +172,7 @@ fn of_process(call: &mut Call<'_>, process: &str, name: &str) -> Option<String> 
             )
         }
         "status" => {
-            let status = real("status")?;
+            let status = text(&real("status")?)?;
             let lines = status.lines().filter(|line| STATUS.iter().any(|name| line.starts_with(name)));
             let sizes = "TracerPid:\t0\nVmSize:\t4000 kB\nVmHWM:\t4000 kB\nVmRSS:\t4000 kB";
             format!("{}\nState:\t{state}\n{sizes}", Vec::from_iter(lines).join("\n"))

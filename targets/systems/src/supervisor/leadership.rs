@@ -1,0 +1,51 @@
+//! Probes whether the node is the leader.
+
+use crate::probe::Probe;
+use crate::variables::Variables;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Sender, SyncSender};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+
+/// For how long a result on demand is used again, and how long a request of the status waits for a new one.
+const FRESH: Duration = Duration::from_millis(400);
+const PATIENCE: Duration = Duration::from_millis(50);
+
+/// The latest result of the probe, which runs in its own thread: a node that hangs must still have a status.
+pub struct Leadership {
+    leads: Arc<AtomicBool>,
+    /// Starts a probe, unless one is running. It then drops what it has received.
+    demand: Option<SyncSender<Sender<()>>>,
+    demanded: Instant,
+}
+
+impl Leadership {
+    /// Probes now, and then at this interval, or without one whenever the result is needed.
+    pub fn watch(probe: Probe, variables: Variables, interval: Option<Duration>) -> Leadership {
+        let (leads, (demand, demands)) = (Arc::new(AtomicBool::new(false)), mpsc::sync_channel(0));
+        let result = Arc::clone(&leads);
+        let check = move || result.store(probe.check(&variables).is_ok(), Ordering::Relaxed);
+        check();
+
+        thread::spawn(move || match interval {
+            None => demands.iter().for_each(|_done| check()),
+            Some(interval) => loop {
+                sleep(interval);
+                check();
+            },
+        });
+        Leadership { leads, demand: interval.is_none().then_some(demand), demanded: Instant::now() }
+    }
+
+    pub fn leads(&mut self) -> bool {
+        if let Some(demand) = self.demand.as_ref().filter(|_| self.demanded.elapsed() >= FRESH) {
+            let (done, end) = mpsc::channel();
+            if demand.try_send(done).is_ok() {
+                self.demanded = Instant::now();
+                let _ended_or_late = end.recv_timeout(PATIENCE);
+            }
+        }
+        self.leads.load(Ordering::Relaxed)
+    }
+}
