@@ -1,13 +1,19 @@
 //! Follows a plan while the cluster runs.
 
-use crate::ResolveContext;
 use crate::corrupted_logs::CorruptedLogs;
-use crate::description::Series;
+use crate::description::{Effect, Series};
+use crate::faults::describe;
 use crate::plan::{Action, Plan, Step};
-use history::internal::{Fault, Kind, Trigger};
+use crate::request::Request;
+use crate::strike::Strike;
+use crate::{ResolveContext, Selector};
+use history::internal::{Fault, HOLD, Kind, PlaceTrigger, Trigger};
 use history::{AwaitedEvent, MessageKind, NodeId, Rng, Time};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
+
+/// How long a fault at a place lasts if its plan has no repair.
+const UNTIL_THE_END: Duration = Duration::from_secs(24 * 3600);
 
 /// Follows a plan during a run: given the current state of the cluster, returns the faults that are due. The same plan,
 /// seed and states give the same faults.
@@ -19,6 +25,12 @@ pub struct Executor {
     waiting: Vec<(Step, Vec<NodeId>)>,
     /// Remaining faults of series (crash loops, clock strobes) that have begun, ascending by time.
     series: Vec<(Time, Fault)>,
+    /// The steps that are due and wait for a place.
+    at_places: Vec<Strike>,
+    /// The strikes that have hit, each with the time of its fault and its node, ascending.
+    struck: Vec<(Time, Strike, NodeId)>,
+    /// The kinds of faults that were injected, and not repaired since.
+    in_force: BTreeSet<Kind>,
     corrupted: CorruptedLogs,
     rng: Rng,
     begin: Time,
@@ -61,7 +73,7 @@ impl ClusterView {
             Trigger::NewLeader => &self.primaries,
             Trigger::Started => &self.serving,
             // These are no states.
-            Trigger::Message(_) | Trigger::Log(_) | Trigger::Call(_) => &[],
+            Trigger::Message(_) | Trigger::Log(_) | Trigger::Call(_) | Trigger::Place(_) => &[],
         }
     }
 
@@ -104,6 +116,9 @@ impl Executor {
             steps,
             waiting: Vec::new(),
             series: Vec::new(),
+            at_places: Vec::new(),
+            struck: Vec::new(),
+            in_force: BTreeSet::new(),
             corrupted: CorruptedLogs::default(),
             rng,
             begin,
@@ -133,7 +148,7 @@ impl Executor {
     pub fn next_due(&self) -> Time {
         let step = self.steps.front().map(|step| step.at);
         let series = self.series.first().map(|(at, _)| *at);
-        step.into_iter().chain(series).min().unwrap_or(Time::NEVER)
+        step.into_iter().chain(series).chain(self.struck.first().map(|it| it.0)).min().unwrap_or(Time::NEVER)
     }
 
     /// Returns the next step, with its time on the recorder's clock.
@@ -166,6 +181,81 @@ impl Executor {
         self.waiting.iter().filter_map(|(step, _)| reported_as(step.when?)).collect()
     }
 
+    /// Returns the steps that wait for places.
+    pub fn awaited_places(&self) -> &[Strike] {
+        &self.at_places
+    }
+
+    /// Takes a strike that has just hit at a node: one of those, or one from elsewhere.
+    pub fn strike(&mut self, strike: &Strike, node: NodeId, now: Time) {
+        self.at_places.retain(|waiting| waiting.to_string() != strike.to_string());
+        if strike.at.of_role().is_none() {
+            // A hold ends by itself, but a history needs a repair to show when the last one has.
+            let repair = Fault::Repair(Kind::built_in(HOLD));
+            let others = self.series.extract_if(.., |(_, fault)| *fault == repair).map(|(end, _)| end);
+            let end = others.fold(now + strike.at.held.unwrap_or_default(), Time::max);
+            self.series.insert(self.series.partition_point(|(at, _)| *at <= end), (end, repair));
+        }
+        if !strike.is_hold() {
+            self.struck.push((now + strike.at.after.unwrap_or_default(), strike.clone(), node));
+            self.struck.sort_by_key(|(at, ..)| *at);
+        }
+    }
+
+    /// Injects the fault of a strike, and plans its repair.
+    fn inject_struck(
+        &mut self,
+        Strike { from, mut fault, at }: Strike,
+        node: NodeId,
+        view: &ClusterView,
+        actions: &mut Vec<Due>,
+    ) {
+        // A system that tolerates the fault only on few nodes must have all others, now and until it has recovered.
+        let is_alone =
+            matches!(fault.intent.of, Some(Selector::One | Selector::Minority | Selector::MinorityThird));
+        let is_in_the_way = |kind: &Kind| {
+            describe(kind).conflicts_with(fault.intent.description)
+                && describe(kind).effect != Effect::Unknown
+        };
+        let lacks_others = view.nodes.iter().any(|other| *other != node && !view.serving.contains(other));
+        let is_refused = is_alone && (lacks_others || self.in_force.iter().any(is_in_the_way));
+
+        if matches!(fault.intent.of, None | Some(Selector::One | Selector::These(_))) {
+            fault.intent = fault.intent.of(Selector::Subject);
+        }
+        let strike = Strike { from, fault, at };
+        let (intent, lasting) = (strike.fault.draw_once(&mut self.rng), strike.draw_duration(&mut self.rng));
+        let (lasting, action) = (lasting.max(intent.span()), Action::Inject(intent));
+        if is_refused {
+            return actions.push(Due::Skip(action.without_victims(), "another node has a fault".to_owned()));
+        }
+
+        actions.push(Due::Noticed(Trigger::Place(at), node));
+        self.inject(&action, Some(node), view, actions);
+        self.postpone(if is_alone { 2 * lasting } else { Duration::ZERO });
+        self.series.push((view.now + lasting, Fault::Repair(action.kind())));
+        self.series.sort_by_key(|(at, _)| *at);
+    }
+
+    /// Lets a step wait for a place. Its fault ends with the next repair of its kind at the latest.
+    fn await_place(&mut self, fault: Request, at: PlaceTrigger, now: Time) {
+        let repair = Action::Exact(Fault::Repair(fault.intent.kind.clone()));
+        let end = self
+            .steps
+            .iter()
+            .find(|step| step.action == repair)
+            .map_or(UNTIL_THE_END, |step| step.at.since(now));
+
+        // The plan keeps its faults apart by itself.
+        let intent = if fault.intent.of == Some(Selector::One) {
+            fault.intent.of(Selector::Subject)
+        } else {
+            fault.intent
+        };
+        let fault = intent.into();
+        self.at_places.push(Strike::new(now.since(self.begin), fault, at, &mut self.rng).lasting(end));
+    }
+
     /// Returns the actions that are due, given the current state of the cluster: faults to inject or to repair, and events
     /// and skipped faults to record.
     pub fn due_actions(&mut self, view: &ClusterView) -> Vec<Due> {
@@ -177,8 +267,15 @@ impl Executor {
                 .series
                 .first()
                 .is_some_and(|(at, _)| self.steps.front().is_none_or(|step| *at <= step.at));
-            if is_series_next {
-                actions.push(Due::Inject(self.series.remove(0).1));
+            if self.struck.first().is_some_and(|(at, ..)| *at <= view.now) {
+                let (_, strike, node) = self.struck.remove(0);
+                self.inject_struck(strike, node, view, &mut actions);
+            } else if is_series_next {
+                let (_, fault) = self.series.remove(0);
+                if let Fault::Repair(kind) = &fault {
+                    self.in_force.remove(kind);
+                }
+                actions.push(Due::Inject(fault));
             } else if let Some(step) = self.steps.pop_front() {
                 self.begin(step, view, &mut actions);
             }
@@ -197,8 +294,16 @@ impl Executor {
     /// faults are injected. Returns the faults that still waited for an event, each to be recorded as skipped.
     pub fn end(&mut self) -> Vec<Due> {
         self.steps.clear();
-        self.series.clear();
-        self.waiting.drain(..).map(|(step, _)| unmet(&step, "the main phase ended")).collect()
+        self.struck.clear();
+        // Only strikes have their repairs there.
+        let repairs = self
+            .series
+            .drain(..)
+            .filter(|(_, fault)| matches!(fault, Fault::Repair(_)))
+            .map(|it| Due::Inject(it.1));
+        let waiting =
+            self.waiting.drain(..).map(|(step, _)| step).chain(self.at_places.drain(..).map(step_of));
+        waiting.map(|step| unmet(&step, "the main phase ended")).chain(repairs).collect()
     }
 
     /// Carries out a step that is due, or lets it wait for its event.
@@ -212,6 +317,11 @@ impl Executor {
 
         match step.when {
             None => self.inject(&step.action, None, view, actions),
+            Some(Trigger::Place(at)) => step
+                .action
+                .intent()
+                .into_iter()
+                .for_each(|it| self.await_place(it.clone().into(), at, view.now)),
             Some(trigger) => {
                 // The present leader is not a new leader, so only later changes count.
                 let already = view.nodes_for(trigger).to_vec();
@@ -224,7 +334,12 @@ impl Executor {
     fn cancel_pending(&mut self, kind: &Kind, actions: &mut Vec<Due>) {
         self.series.retain(|(_, fault)| fault.kind() != *kind);
         let over = self.waiting.extract_if(.., |(step, _)| step.action.kind() == *kind);
-        actions.extend(over.map(|(step, _)| unmet(&step, "the repair was due")));
+        let at_places =
+            self.at_places.extract_if(.., |strike| strike.fault.intent.kind == *kind).map(step_of);
+        actions.extend(
+            over.map(|(step, _)| step).chain(at_places).map(|step| unmet(&step, "the repair was due")),
+        );
+        self.in_force.remove(kind);
     }
 
     /// Starts the steps whose event has happened. A node that stops and starts again counts as new.
@@ -251,6 +366,7 @@ impl Executor {
     ) {
         match self.choose(action, subject, view) {
             Ok(series) => {
+                self.in_force.insert(action.kind());
                 let mut series = series.into_iter();
                 actions.extend(series.next().map(|(_, first)| Due::Inject(first)));
                 self.series.extend(series.map(|(after, fault)| (view.now + after, fault)));
@@ -278,6 +394,10 @@ impl Executor {
         }
         Ok(series)
     }
+}
+
+fn step_of(Strike { from, fault, at }: Strike) -> Step {
+    Step { when: Some(Trigger::Place(at)), ..Step::inject(Time::ZERO + from, fault.intent) }
 }
 
 /// Returns the action that records a fault as skipped, because its event did not happen before `end`.

@@ -10,3 +10,4 @@ pub use crate::parameters::{NumberRange, Parameter, Setting, Unit};
 pub use crate::plan::{Action, Plan, Step};
 pub use crate::request::Request;
 pub use crate::schedule::{Order, Schedule, Timing};
+pub use crate::strike::Strike;

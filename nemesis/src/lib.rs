@@ -11,6 +11,7 @@ mod faults;
 mod intent;
 mod parameters;
 mod selector;
+mod strike;
 
 // From text to a plan.
 mod files;

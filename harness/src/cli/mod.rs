@@ -17,6 +17,7 @@ mod memory_watch;
 mod pod;
 mod replay;
 mod runs;
+mod search;
 mod serve;
 mod shrink;
 mod simulator_check;
@@ -89,8 +90,11 @@ fn run(command: Command) -> ExitCode {
         Command::Show(args) => definitions::show(&args).into(),
         Command::Doctor { args, .. } => warden::watching(|| doctor::doctor(&args)).into(),
         Command::Runs { args, .. } => runs::runs(&args).into(),
-        Command::Sweep { args, more, trust, .. } => sweep::sweep(&args, &more, trust.is_given).into(),
-        Command::Merge { args, .. } => sweep::merge(&args).into(),
+        Command::Sweep { args, more, trust, .. } => sweep::sweep(&args, &more, None, trust.is_given).into(),
+        Command::Search { args, more, corpus, trust, .. } => {
+            sweep::sweep(&args, &more, Some(&corpus), trust.is_given).into()
+        }
+        Command::Merge { args, corpus, .. } => sweep::merge(&args, &corpus).into(),
         Command::Compare { args, .. } => compare::compare(&args).into(),
         Command::Serve(args) => serve::serve(&args).into(),
         Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),

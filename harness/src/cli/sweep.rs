@@ -1,11 +1,13 @@
-//! `tribunal sweep` and `tribunal merge`: run many tests, and print their anomalies in groups.
+//! `tribunal sweep`, `search` and `merge`: run many tests, and print their anomalies in groups.
 
-use super::args::{MergeArgs, MoreSweepArgs, SweepArgs};
+use super::args::{CorpusArgs, MergeArgs, MoreSweepArgs, SweepArgs};
 use super::consent::User;
 use super::exit::Exit;
+use super::search::{self, Corpus};
 use super::syntax::CommandLine;
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
+use crate::explore::search::{Ledger, Record};
 use crate::explore::sweep::kubernetes::{JobOptions, Submission};
 use crate::explore::sweep::merge::Merged;
 use crate::explore::sweep::plan::{self, PlanOptions, SweepPlan};
@@ -14,6 +16,7 @@ use crate::explore::sweep::smallest::Smallest;
 use crate::explore::sweep::{Findings, Limits, Sweep, detection, directory};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
+use crate::spec::TestSpec;
 use cluster::HarnessError;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -25,9 +28,11 @@ struct Options {
     job: JobOptions,
     limits: Limits,
     shrinks: bool,
+    /// That of a search.
+    corpus: Option<Corpus>,
 }
 
-fn options(args: &SweepArgs, more: &MoreSweepArgs) -> Options {
+fn options(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>) -> Options {
     let plan = PlanOptions {
         suite: args.suite.clone(),
         seeds: args.seeds.clone(),
@@ -42,6 +47,7 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs) -> Options {
         no_swarm: more.no_swarm,
         shard: args.shard.clone(),
         max_anomalies: args.max_anomalies,
+        search: None,
     };
     let job = JobOptions {
         image: more.kubernetes.clone(),
@@ -53,23 +59,52 @@ fn options(args: &SweepArgs, more: &MoreSweepArgs) -> Options {
         resume: args.resume.clone(),
         store: args.store.clone(),
     };
-    let limits = Limits { jobs: args.jobs, time_budget: args.time_budget, fail_fast: args.fail_fast };
-    Options { plan, job, limits, shrinks: !args.no_shrink }
+    let limits = Limits {
+        jobs: args.jobs,
+        time_budget: args.time_budget.or(search.map(|_| search::TIME_BUDGET)),
+        fail_fast: args.fail_fast,
+    };
+    Options {
+        plan,
+        job,
+        limits,
+        shrinks: !args.no_shrink,
+        corpus: search.map(|it| Corpus::at(it.corpus.as_deref(), &args.store)),
+    }
+}
+
+/// Returns the plan of a new sweep or of one that is continued, and for a search the records of its corpus.
+fn plan_of(options: &Options, trusted: bool) -> Result<(SweepPlan, Option<Vec<Record>>), HarnessError> {
+    let read = || options.corpus.as_ref().map(Corpus::read).transpose();
+    let Some(sweep) = &options.job.resume else {
+        let records = read()?;
+        let search = options.limits.time_budget.zip(records.as_ref().map(|it| Ledger::of(it).last_seed));
+        return Ok((SweepPlan::of(&PlanOptions { search, ..options.plan.clone() }, &CommandLine)?, records));
+    };
+
+    let plan = directory::resume(sweep, &CommandLine, &User { trusted })?;
+    if plan.search.is_some() != options.corpus.is_some() {
+        let command = if plan.search.is_some() { "search" } else { "sweep" };
+        return Err(HarnessError::new(
+            format!("continue {}", sweep.display()),
+            format!("it is a {command}; use `tribunal {command} --resume`"),
+        ));
+    }
+    // It may have been killed before it wrote its records.
+    options.corpus.iter().try_for_each(|corpus| corpus.add(sweep))?;
+    Ok((plan, read()?))
 }
 
 /// Runs or continues a sweep. Returns the exit code of its worst test; if a signal ended it before the last one, at best
 /// `Exit::Unknown`. `trusted` is `--trust`.
-pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
+pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>, trusted: bool) -> Exit {
     terminal::start_logging();
-    let options = options(args, more);
+    let options = options(args, more, search);
     let JobOptions { resume, store, dry_run, .. } = &options.job;
 
-    let plan = match resume {
-        Some(sweep) => directory::resume(sweep, &CommandLine, &User { trusted }),
-        None => SweepPlan::of(&options.plan, &CommandLine),
-    };
-    let prepared = plan.and_then(|plan| Ok((Submission::of(&options.job, &plan, &CommandLine)?, plan)));
-    let (submission, plan) = match prepared {
+    let prepared = plan_of(&options, trusted)
+        .and_then(|(plan, records)| Ok((Submission::of(&options.job, &plan, &CommandLine)?, plan, records)));
+    let (submission, plan, records) = match prepared {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -86,7 +121,7 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
 
     let directory = resume.clone().map_or_else(|| directory::create(store, &plan), Ok);
     match directory.and_then(|directory| Sweep::open(directory, &plan, &CommandLine)) {
-        Ok(sweep) => run(&sweep, submission.as_ref(), &options)
+        Ok(sweep) => run(&sweep.guided(records), submission.as_ref(), &options)
             .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
@@ -96,10 +131,11 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, trusted: bool) -> Exit {
 fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Result<Exit, HarnessError> {
     let (stop, directory) = (signals::stop_flag()?, sweep.directory().display());
     let places: String = sweep.places().iter().map(|place| format!(" in {place}")).collect();
-    terminal::print(&format!(
-        "{}{places}, results in {directory}\n",
-        counted(sweep.tests_left(), "test", "tests")
-    ));
+    let size = match options.limits.time_budget.filter(|_| options.corpus.is_some()) {
+        Some(time) => format!("a search of {} s", time.as_secs()),
+        None => counted(sweep.tests_left(), "test", "tests"),
+    };
+    terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
     let progress = SweepProgress::new();
     let Findings { results, left, failure, conclusion } = match submission {
@@ -115,6 +151,9 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     };
 
     publish(&results, &smallest.runs);
+    let unsaved =
+        options.corpus.as_ref().and_then(|it| it.conclude(&[sweep.directory().to_owned()], &results).err());
+    let (failure, left) = (failure.or(unsaved), if options.corpus.is_some() { 0 } else { left });
     let missing = match (left, smallest.unfinished) {
         (0, 0) => None,
         (0, anomalies) => {
@@ -133,7 +172,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different machines (`--shard`).
 /// Returns the exit code of the worst test; a test without a result counts as `Exit::Unknown`.
-pub fn merge(args: &MergeArgs) -> Exit {
+pub fn merge(args: &MergeArgs, search: &CorpusArgs) -> Exit {
     terminal::start_logging();
     let merged = match Merged::of(&args.sweeps) {
         Ok(merged) => merged,
@@ -147,7 +186,18 @@ pub fn merge(args: &MergeArgs) -> Exit {
         );
     }
     publish(&merged.results, &BTreeMap::new());
-    if merged.missing > 0 {
+    if merged.is_search {
+        let corpus = Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store);
+        if let Err(error) = corpus.conclude(&args.sweeps, &merged.results) {
+            return Exit::of(merged.conclusion()).combine(terminal::fail(&error, Exit::Harness));
+        }
+    } else if search.corpus.is_some() {
+        terminal::warn("--corpus has no effect: these are parts of a sweep, not of a search");
+    }
+
+    if merged.missing > 0 && merged.is_search {
+        terminal::warn(&format!("{} no result", counted(merged.missing, "part has", "parts have")));
+    } else if merged.missing > 0 {
         let missing = counted(merged.missing, "test has", "tests have");
         terminal::warn(&format!(
             "{missing} no result; continue their sweeps with `tribunal sweep --resume DIR`"
@@ -164,7 +214,8 @@ fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
 
     results.iter().for_each(|line| {
         terminal::data(|| {
-            serde_json::to_value(line).unwrap_or_else(|error| json!({"error": error.to_string()}))
+            serde_json::to_value(TestLine { learned: Vec::new(), ..line.clone() })
+                .unwrap_or_else(|error| json!({"error": error.to_string()}))
         })
     });
 

@@ -97,6 +97,7 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
         if !assertions.is_empty() {
             line["assertions"] = json!(assertions);
         }
+        run.explored.iter().for_each(|explored| line["explored"] = json!(explored));
         line
     });
     let reproduce = format!("tribunal {}", command::quote_for_shell(&run.file.reproduce));

@@ -64,6 +64,7 @@ macro_rules! test_args {
                     dry_run: false,
                     disk_model: None,
                     processors: None,
+                    strikes: Vec::new(),
                     first_start: None,
                     chosen_defaults: Default::default(),
                 }

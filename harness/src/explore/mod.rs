@@ -2,6 +2,7 @@
 
 pub mod compare;
 pub mod replay;
+pub mod search;
 mod seeds;
 pub mod shrink;
 pub mod steps;

@@ -5,6 +5,7 @@ use super::branch_points::BranchPoints;
 use super::by_hand::ByHand;
 use super::extension::Extension;
 use super::main_loop::{EndReason, Run, RunConfig};
+use super::places::{Explored, Places};
 use crate::backends::nodes::maelstrom_programs;
 use crate::backends::{Deployed, Disks};
 use crate::check::analyze::{self, CheckSpec};
@@ -14,7 +15,7 @@ use crate::check::rules;
 use crate::check::rules::progress::ProgressChecks;
 use crate::check::tally::Tally;
 use crate::report::results;
-use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults};
+use crate::spec::faults::{self, FaultPlanner, PlannedFaults, RequestedFaults, strikes};
 use crate::spec::rules::{Check, Method, Rules};
 use crate::spec::{Faults, Operations, TestSpec, first_start, passwords, programs, scenario, setup, swarm};
 use crate::store::observations::{Observations, Observer};
@@ -25,6 +26,8 @@ use cluster::internal::FaultSupport;
 use cluster::{Cluster, HarnessError};
 use history::internal::Kind;
 use history::{FaultKind, History, Rng, Time};
+use linux::virtual_time::internal::Depth;
+use nemesis::internal::Intent;
 use protocols::Bug;
 use std::io::{self, Write};
 use std::path::Path;
@@ -54,6 +57,7 @@ pub struct Assembly {
     /// The checks of the definition that apply to the workload.
     pub checks: Vec<Check>,
     pub application: ApplicationFacts,
+    pub places: Places,
 }
 
 /// Where a run records its events, and who follows it.
@@ -89,6 +93,7 @@ pub struct Simulated {
     /// Why the harness failed during the run, if it did.
     pub failure: Option<HarnessError>,
     pub(crate) reach: Reach,
+    pub(crate) explored: Option<Explored>,
 }
 
 impl Simulated {
@@ -100,6 +105,18 @@ impl Simulated {
     /// Returns whether the verdict is valid and the harness had no error.
     pub(crate) fn has_passed(&self) -> bool {
         self.verdict == Verdict::Valid && self.failure.is_none()
+    }
+}
+
+impl Test {
+    /// Returns the faults that the system tolerates in this test, and the test with what its seed chooses. It starts nothing.
+    pub(crate) fn promised(self) -> Result<(Vec<Intent>, TestSpec), HarnessError> {
+        let assembly = Assembly::new(self)?;
+        let (Assembly { test, system, nodes, requested, .. }, (_, support)) =
+            (&assembly, assembly.create(None)?);
+        let faults = FaultPlanner { spec: &test.spec, system, nodes: *nodes, support: &support }
+            .promised(requested)?;
+        Ok((faults, assembly.test.spec))
     }
 }
 
@@ -172,6 +189,7 @@ impl Assembly {
         test.spec.processors = test.spec.processors.or(test.spec.drawn_processors());
         test.spec.first_start = first_start::choose(&test.spec, &system, &requested, &rng)?;
         Ok(Assembly {
+            places: Places::new(faults::registry(&system), strikes::parse(&test.spec, &system)?),
             test,
             given,
             system,
@@ -194,21 +212,25 @@ impl Assembly {
     /// If the target cannot be used, or does not support a fault or a call.
     pub fn deploy(&self, run: Option<&Path>) -> Result<(Deployed, PlannedFaults), HarnessError> {
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed));
-        let deployed = spec.on.backend().deploy(&self.request(run)?)?;
-
-        let abilities = deployed.abilities();
-        let support = FaultSupport::from(abilities.clone()).with_named(deployed.named_faults());
+        let (deployed, support) = self.create(run)?;
         let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
         let faults = planner.plan(&self.requested, &rng)?;
 
-        setup::check_calls(&self.workload, &self.system, &abilities)?;
+        setup::check_calls(&self.workload, &self.system, &deployed.abilities())?;
         Ok((deployed, faults))
+    }
+
+    fn create(&self, run: Option<&Path>) -> Result<(Deployed, FaultSupport), HarnessError> {
+        let deployed = self.test.spec.on.backend().deploy(&self.request(run)?)?;
+        let support = FaultSupport::from(deployed.abilities()).with_named(deployed.named_faults());
+        Ok((deployed, support))
     }
 
     /// Returns the description that repeats the run: also its faults are no longer left to the seed.
     pub fn reproducible(&self, faults: &PlannedFaults) -> TestSpec {
         let mut spec = self.test.spec.clone();
-        spec.first_start.take_if(|_| !faults.kinds.contains(&FaultKind::Crash.into()));
+        spec.first_start
+            .take_if(|_| spec.strikes.is_empty() && !faults.kinds.contains(&FaultKind::Crash.into()));
         let nemesis_interval = Some(faults.interval).filter(|_| !spec.faults.is_plan());
         match spec.faults.is_written() {
             true => TestSpec { nemesis_interval, ..spec },
@@ -276,9 +298,12 @@ impl Assembly {
         let extend = |schedule| Extension::new(schedule, reports_leader, has_servers, rng.split("extension"));
         let mut extension = faults.extensible.clone().map(extend);
 
+        if spec.survey == Some(Depth::All) {
+            self.places.survey_messages(cluster);
+        }
         let run =
             Run::new(cluster, &mut self.workload, Default::default(), config, sink, on_progress, stop, rng)?;
-        let mut run = run.planned(std::mem::take(&mut faults.plan));
+        let mut run = run.planned(std::mem::take(&mut faults.plan), &mut self.places);
         if let Some(stop_main) = stop_main {
             run = run.stop_main_on(stop_main);
         }
@@ -345,6 +370,13 @@ impl Assembly {
         Reach::of(history, &setting)
     }
 
+    /// Returns what a search learns from the run, if one has requested it.
+    pub fn explored(&mut self, history: &History) -> Option<Explored> {
+        let mut explored = self.test.spec.survey.map(|_| std::mem::take(&mut self.places.explored))?;
+        explored.hits.extend(strikes::of_hits(history).map(|(_, strike, _)| strike));
+        Some(explored)
+    }
+
     /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems. `messages` is
     /// what [`Cluster::count_messages`] returned.
     pub fn check_limits(&self, history: &History, messages: Option<u64>) -> Option<Report> {
@@ -392,6 +424,7 @@ impl Assembly {
             verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
             reports,
             reach: self.reach(&history, &faults, &observer.finish(Vec::new())),
+            explored: self.explored(&history),
             history,
             failure,
         })

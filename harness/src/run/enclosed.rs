@@ -6,10 +6,12 @@ use super::{PreparedTest, Reporter, program};
 use crate::backends::Deployed;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::spec::TestSpec;
+use crate::spec::faults::strikes;
 use crate::store::observations::{self, Observations};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
 use history::Time;
+use linux::virtual_time::internal::Watch;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::sync::atomic::AtomicBool;
@@ -49,6 +51,7 @@ impl PreparedTest {
 
         self.begin(&file)?;
         let end = self.run_guest(guest.as_ref(), reporter, stop);
+        self.assembly.places.explored.survey = guest.take_survey();
         self.release_warden();
         Ok(UncheckedRun { file, end, stopped: Ok(()) })
     }
@@ -73,6 +76,7 @@ impl PreparedTest {
         let mut inside = inside(spec.clone(), enclosure.interior());
         let files =
             inside.files().into_iter().map(|(file, name)| (file.clone(), self.run_directory.path.join(name)));
+        let ambushes = strikes::parse(&spec, &self.assembly.system)?.iter().map(strikes::ambush).collect();
         let task = Task {
             system: &spec.system,
             store: &spec.store,
@@ -89,6 +93,11 @@ impl PreparedTest {
             is_one_of_many: !self.becomes_latest,
             seed: self.assembly.seed,
             processors: spec.processors.unwrap_or(1),
+            watch: self
+                .assembly
+                .requested
+                .has_places(&spec)
+                .then_some(Watch { ambushes, survey: spec.survey }),
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),
         };
         let guest = enclosure.load(task, &mut |notice| pass_on(notice, reporter), stop)?;
@@ -208,7 +217,9 @@ fn inside(spec: TestSpec, Interior { on, store, inputs }: Interior) -> TestSpec 
     let fail_fast = Some(spec.fail_fast.unwrap_or(false));
     // Otherwise the host copies the enclosure for the branch.
     let branch = if on.properties().replays_exactly { spec.branch.clone() } else { Vec::new() };
-    TestSpec { on, store, fail_fast, branch, ..spec }.naming_copies(&inputs)
+    // The world has the strikes. If the controller knew them, they would change the run before their time.
+    let strikes = Vec::from_iter(spec.strikes.first().map(|_| strikes::NONE.to_owned()));
+    TestSpec { on, store, fail_fast, branch, strikes, survey: None, ..spec }.naming_copies(&inputs)
 }
 
 fn pass_on(notice: Notice<'_>, reporter: &mut dyn Reporter) {

@@ -12,6 +12,8 @@ use crate::run::by_hand::ByHand;
 use crate::run::extension::Extension;
 use crate::run::late_calls::LateCalls;
 use crate::run::pace::Pace;
+use crate::run::places::Places;
+use crate::spec::faults::strikes;
 use crate::store::observations::Observer;
 use checkers::coverage::OutcomeCount;
 use cluster::internal::Reported;
@@ -115,6 +117,7 @@ pub struct Run<'r, W: Write> {
     may_postpone: bool,
     late: LateCalls,
     pace: Option<Pace>,
+    places: Option<&'r mut Places>,
     /// How the calls of each kind have ended.
     outcomes: BTreeMap<CallName, OutcomeCount>,
     /// The faults that the cluster has skipped since the plan was last followed.
@@ -192,6 +195,7 @@ impl<'r, W: Write> Run<'r, W> {
             may_postpone: false,
             late: LateCalls::default(),
             pace: None,
+            places: None,
             installed: BTreeSet::new(),
             violated: false,
             observer: None,
@@ -233,8 +237,8 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     /// Makes the run follow this plan, which may have faults that the released type lacks.
-    pub(super) fn planned(self, plan: Plan) -> Run<'r, W> {
-        Run { plan, ..self }
+    pub(super) fn planned(self, plan: Plan, places: &'r mut Places) -> Run<'r, W> {
+        Run { plan, places: Some(places), ..self }
     }
 
     /// Makes the main phase go on while `jobs` is not zero, and take the faults of `by_hand`.
@@ -317,7 +321,9 @@ impl<'r, W: Write> Run<'r, W> {
 
         let begin = self.cluster.now();
         let mut executor = Executor::new(std::mem::take(&mut self.plan), begin, self.rng.clone());
+        self.places.iter().try_for_each(|places| places.begin())?;
         self.run_phase(Phase::Main, Some(&mut executor), begin + self.config.time)?;
+        self.places.iter_mut().try_for_each(|places| places.end_given())?;
         if let Some(extension) = self.extension.take() {
             self.outlast_jobs(&mut executor, extension)?;
             self.make_up_for_faults(&mut executor, extension)?;
@@ -330,6 +336,7 @@ impl<'r, W: Write> Run<'r, W> {
         }
         self.record_usage();
         executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+        self.places.iter_mut().try_for_each(|places| places.follow(&executor, begin).map(drop))?;
         self.cluster.await_messages(Vec::new());
 
         if self.progress.is_some() && self.config.healing && self.goes_on(Phase::Main) {
@@ -504,13 +511,19 @@ impl<'r, W: Write> Run<'r, W> {
         self.hold_for_progress(executor, now);
 
         self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
-        if executor.is_waiting() || executor.next_due() <= now {
+        if executor.is_waiting()
+            || executor.next_due() <= now
+            || self.places.as_ref().is_some_and(|it| it.is_waiting())
+        {
             let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
             let (primaries, serving) = (self.cluster.primaries(), self.cluster.serving());
             let (recovering, received) = (self.cluster.recovering(), self.cluster.take_awaited_messages());
             let view = ClusterView { now, nodes, spares, primaries, serving, recovering, received };
+            self.places.iter_mut().for_each(|places| places.strike(&view, executor));
             let acts = executor.due_actions(&view);
-            self.cluster.await_messages(executor.awaited_messages());
+            let of_places =
+                self.places.as_mut().map_or(Ok(Vec::new()), |places| places.follow(executor, now))?;
+            self.cluster.await_messages([executor.awaited_messages(), of_places].concat());
             acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
         }
 
@@ -697,7 +710,16 @@ impl<'r, W: Write> Run<'r, W> {
         result: Injection,
         facts: &[Fact],
     ) -> Result<(), HarnessError> {
-        self.injecting = self.injecting.saturating_sub(1);
+        // A hold begins without a request, when a thread reaches its place.
+        if let Some((strike, _, node)) =
+            strikes::of_hold(&fault).filter(|_| matches!(result, Injection::Installed(_)))
+        {
+            self.places.iter_mut().for_each(|places| places.add_hit(strike, node));
+            self.progress.iter_mut().for_each(|progress| progress.record_fault());
+            self.record(Event::Inject(Box::new(fault.clone().into())))?;
+        } else {
+            self.injecting = self.injecting.saturating_sub(1);
+        }
         // The members may have changed.
         self.nodes = self.cluster.client_nodes();
 

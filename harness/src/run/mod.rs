@@ -12,6 +12,7 @@ mod main_loop;
 mod masked;
 mod online_check;
 mod pace;
+pub(crate) mod places;
 mod prepared;
 mod request;
 mod result;

@@ -3,6 +3,7 @@
 //! A system that takes longer to elect a leader than faults take to follow each other serves no client, and so shows no anomaly. Here
 //! each step waits until the system has recovered from the one before: until it has acknowledged a write that was sent after it.
 
+use history::internal::{HOLD, Kind};
 use history::{Event, ProcessId, Time};
 use nemesis::internal::Executor;
 use std::collections::BTreeSet;
@@ -53,7 +54,7 @@ impl Pace {
     /// Follows an event of the run.
     pub fn observe(&mut self, now: Time, event: &Event) {
         match event {
-            Event::Inject(fault) => {
+            Event::Inject(fault) if Kind::of(fault).name() != HOLD => {
                 (self.changed, self.is_fault) = (Some(now), !fault.is_repair());
                 self.callers.clear();
             }

@@ -255,6 +255,7 @@ impl PreparedTest {
                 .or(stopped.err())
                 .map(|error| self.secrets.masked_error(error)),
             reach: self.assembly.reach(&history, &self.faults, &self.observations),
+            explored: self.assembly.explored(&history),
             observations: std::mem::take(&mut self.observations),
             run_directory: self.run_directory.clone(),
             analysis,

@@ -61,6 +61,7 @@ pub struct RunResult {
     /// A remark on the configuration.
     pub remark: Option<String>,
     pub(crate) reach: Reach,
+    pub(crate) explored: Option<super::places::Explored>,
     pub(super) keep_data: bool,
 }
 

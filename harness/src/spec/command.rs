@@ -41,6 +41,8 @@ pub fn words(args: &TestSpec) -> Vec<String> {
         disk_model,
         processors,
         first_start,
+        strikes,
+        survey: _,
         timeout,
         late_answers,
         seed,
@@ -82,6 +84,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     });
 
     words.branches(branch);
+    words.if_some("--strike", Some(strikes.join(",")).filter(|list| !list.is_empty()));
     words.if_some("--processors", processors.filter(|count| Some(*count) != args.drawn_processors()));
     words.flag("--delay-threads", *delay_threads);
     words.with_results(store, *time_budget).ending_with(command)
@@ -185,7 +188,7 @@ mod tests {
         "raft --on docker --compose compose.yaml",
         "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
         "etcd --on kubernetes --namespace a --selector app=etcd",
-        "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix --first-start synced --processors 3",
+        "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix --first-start synced --processors 3 --strike 1s:hold,2s:kill@held",
         "raft --on sim --seed 7 --workload append --expect serializable --keys 4 --key-dist zipf \
          --ops-per-key 50 --txn-length 2-3 --lease 2s --retry --nodes 3 --concurrency 3n --rate 0.5 \
          --time-limit 90s --nemesis-interval 1500ms --timeout 2s --late-answers 5s --nemesis partition:ring,kill@new-leader \

@@ -28,7 +28,8 @@ pub fn choose(
     // A plan means the same with every seed.
     let is_unsynced = spec.faults.is_plan() || rng.split("first start").below(ONE_IN) == 0;
     let drawn = if is_unsynced { FirstStart::Unsynced } else { FirstStart::Synced };
-    Ok((is_server && faults.may_cut_power()).then_some(spec.first_start.unwrap_or(drawn)))
+    Ok((is_server && (faults.may_cut_power() || !spec.strikes.is_empty()))
+        .then_some(spec.first_start.unwrap_or(drawn)))
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ use crate::backends::Disks;
 use cluster::HarnessError;
 use history::Rng;
 use linux::disk::internal::DiskModel;
+use linux::virtual_time::internal::Depth;
 use live::internal::FirstStart;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -131,6 +132,13 @@ pub struct TestSpec {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_start: Option<FirstStart>,
+    /// The faults that wait for places and come once, beside the others.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strikes: Vec<String>,
+    /// Which places the run notes for a search. That changes no history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) survey: Option<Depth>,
     /// Whether single threads of the nodes are delayed at random moments.
     pub delay_threads: bool,
     /// Whether the test continues without requested faults that the target cannot inject.
@@ -202,6 +210,8 @@ impl TestSpec {
             disk_model: None,
             processors: None,
             first_start: None,
+            strikes: Vec::new(),
+            survey: None,
             delay_threads: false,
             allow_missing: false,
             no_heal: false,
@@ -248,7 +258,15 @@ impl TestSpec {
         // Runtimes start threads for each processor, so more of them cost time.
         const COUNTS: [u32; 8] = [1, 1, 1, 2, 2, 2, 2, 4];
         let seed = self.seed.filter(|_| self.on.properties().disks == Disks::Traced)?;
-        Some(COUNTS[Rng::new(seed).split("processors").below(COUNTS.len() as u64) as usize])
+        let count = COUNTS[Rng::new(seed).split("processors").below(COUNTS.len() as u64) as usize];
+
+        // With one processor, Go runs nothing else while a thread is held.
+        let holds = !self.strikes.is_empty()
+            || self
+                .faults
+                .list()
+                .is_some_and(|it| it.contains("held") || it.split(',').any(|it| it.starts_with("hold")));
+        Some(if holds { count.max(2) } else { count })
     }
 
     /// Refuses options that the run would ignore although they change what is tested.

@@ -7,7 +7,7 @@ use linux::virtual_time::Supervisor;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
-use systems::internal::{Description, SCENARIO_SETTING, Scenario, SystemSpec};
+use systems::internal::{Description, SCENARIO_SETTING, Scenario, ScenarioFor, SystemSpec};
 use systems::{SettingRange, command};
 
 /// The options of a test that a scenario can have.
@@ -84,7 +84,7 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
 
 /// Returns the further options of a sweep's tests for each scenario that can run here, and warns of the others. `on` is the value of
 /// `--on`, if it was given.
-pub fn for_sweep(definition: &Description, on: Option<&str>) -> Vec<Vec<String>> {
+pub fn for_sweep(definition: &Description, on: Option<&str>, is_search: bool) -> Vec<Vec<String>> {
     let options = |scenario: &Scenario| {
         if let Err(why) = check_needs(scenario, definition, on) {
             tracing::warn!("the scenario {} of {} is left out: {why}", scenario.name, definition.name);
@@ -94,7 +94,13 @@ pub fn for_sweep(definition: &Description, on: Option<&str>) -> Vec<Vec<String>>
             ["--on", "sim"].into_iter().filter(|_| scenario.simulated && on.is_none()).map(str::to_owned);
         Some(target.chain(["--set".to_owned(), format!("{SCENARIO_SETTING}={}", scenario.name)]).collect())
     };
-    definition.scenarios.iter().filter_map(options).collect()
+    let command = if is_search { ScenarioFor::Search } else { ScenarioFor::Sweep };
+    definition
+        .scenarios
+        .iter()
+        .filter(|it| it.only.is_none_or(|only| only == command))
+        .filter_map(options)
+        .collect()
 }
 
 fn check_needs(scenario: &Scenario, definition: &Description, on: Option<&str>) -> Result<(), String> {
@@ -191,6 +197,6 @@ mod tests {
         );
 
         let definition = Description::parse(DEFINITION, None).unwrap();
-        assert_eq!(for_sweep(&definition, Some("netns")), [["--set", "scenario=single"]]);
+        assert_eq!(for_sweep(&definition, Some("netns"), false), [["--set", "scenario=single"]]);
     }
 }

@@ -6,7 +6,9 @@
 use super::protocol_settings::ProtocolSettings;
 use super::rules::Rules;
 use super::themes::Theme;
-use super::{DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, setup};
+use super::{
+    DEFAULT_RATE, DEFAULT_TIME_LIMIT, DEFAULT_TIMEOUT, Setting, Target, TestSpec, TxnLength, scenario, setup,
+};
 use history::Rng;
 use protocols::Timing;
 use std::time::Duration;
@@ -42,7 +44,7 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
     if !args.swarm || args.operations.is_some() {
         return args;
     }
-    let args = with_theme(args, system, seed);
+    let args = with_theme(for_strikes(args, system, seed), system, seed);
     let (args, mut rng) = (with_settings(args, system, seed), Rng::new(seed).split("swarm options"));
     let is_usable = |entry: &&WorkloadInfo| setup::supports(system, entry);
     let rules = Rules::of_system(system).unwrap_or_default();
@@ -100,6 +102,29 @@ pub fn draw(args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
         }
     }
     drawn
+}
+
+/// Gives servers shorter runs and mostly a lighter load, unless these were chosen. A held thread needs few requests to be overtaken.
+fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
+    const RATES: [f64; 4] = [30.0, 60.0, 60.0, DEFAULT_RATE];
+    let is_server = !args.strikes.is_empty() && !args.on.properties().is_simulated;
+    let is_open = |option: &str| {
+        is_server
+            && scenario::of(system)
+                .is_none_or(|it| it.options.keys().all(|name| history::typed::name(name) != option))
+    };
+
+    if is_open("rate") && args.rate == DEFAULT_RATE && !args.chosen_defaults.rate {
+        args.rate = Rng::new(seed).split("rate of strikes").pick(&RATES).copied().unwrap_or(DEFAULT_RATE);
+    }
+    if is_open("time-limit")
+        && args.time_limit == DEFAULT_TIME_LIMIT
+        && !args.chosen_defaults.time_limit
+        && args.command.is_empty()
+    {
+        args.time_limit /= if args.nodes == Some(1) { 3 } else { 2 };
+    }
+    args
 }
 
 /// Returns the workload of a seed, and how often it had its turn before. The workloads take turns, so that a few consecutive seeds use all of them. If there are many, every

@@ -15,7 +15,7 @@ use crate::Selector;
 use crate::description::{Effect, FaultType};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
-use history::internal::Kind;
+use history::internal::{HOLD, Kind};
 
 /// Every kind of fault, in the order in which they are listed.
 pub static FAULT_TYPES: &[FaultType] = &[
@@ -38,6 +38,11 @@ pub static FAULT_TYPES: &[FaultType] = &[
         "one thread of a node is paused before a system call, while its others go on; not in `all`",
     ),
     pods::PODS,
+    FaultType::new(
+        HOLD,
+        Effect::Resources,
+        "one thread of a node is held at a place in its program, while its others go on; not in `all`",
+    ),
 ];
 
 /// The description that all faults of the user share.

@@ -5,6 +5,7 @@
 
 mod list;
 mod nodes;
+mod places;
 mod values;
 mod words;
 
@@ -16,7 +17,9 @@ use crate::faults::{self, FAULT_TYPES};
 use crate::parameters::{Parameter, Setting, Unit};
 use crate::request::Request;
 use cluster::Roles;
-use history::internal::{Access, CallTrigger, End, Kind, Trigger};
+use history::internal::{
+    ANY_PLACE, Access, CallTrigger, End, HOLD, Kind, PLACES_IN_CODE, PlaceTrigger, Trigger,
+};
 use history::{AwaitedEvent, typed};
 use std::collections::BTreeMap;
 use std::fmt::{self, Write};
@@ -54,7 +57,7 @@ impl Registry {
     }
 
     /// Creates a registry for reading a stored plan without its definition.
-    pub(crate) fn of_any_definition() -> Registry {
+    pub fn of_any_definition() -> Registry {
         Registry { accepts_any_name: true, ..Registry::default() }
     }
 
@@ -103,7 +106,8 @@ impl Registry {
         let requests = || {
             let when = trigger
                 .map(|trigger| self.parse_trigger(trigger).map_err(|why| misplaced(trigger).unwrap_or(why)));
-            let when = when.transpose()?;
+            let any_place = (kind == Kind::built_in(HOLD)).then(|| PlaceTrigger::named(ANY_PLACE)).flatten();
+            let when = when.transpose()?.or(any_place.map(Trigger::Place));
             // A fault that waits for a trigger hits the node at which that happens.
             let usual_nodes = self.own.get(kind.name()).filter(|words| when.is_none() && !words.is_empty());
 
@@ -124,6 +128,12 @@ impl Registry {
         if let Some(call) = CallTrigger::named(&name).filter(|_| !self.triggers.contains(&name)) {
             return Ok(Trigger::Call(call));
         }
+        let place = text
+            .split_once(':')
+            .map_or(name.clone(), |(kind, it)| format!("{}:{}", typed::name(kind), it.trim()));
+        if let Some(at) = PlaceTrigger::named(&place).filter(|_| !self.triggers.contains(&name)) {
+            return Ok(Trigger::Place(at));
+        }
 
         match event {
             Ok(event) => Ok(self.trigger(event.into())),
@@ -132,7 +142,11 @@ impl Registry {
             }
             Err(why) => {
                 let calls = Access::ALL.map(|access| CallTrigger { access, nth: None }.to_string());
-                Err(calls.iter().chain(&self.triggers).fold(why, |known, name| format!("{known}, {name}")))
+                let known =
+                    calls.iter().chain(&self.triggers).fold(why, |known, name| format!("{known}, {name}"));
+                Err(PLACES_IN_CODE.iter().fold(format!("{known}; places: {ANY_PLACE}"), |known, kind| {
+                    format!("{known}, {kind}:NAME")
+                }))
             }
         }
     }
@@ -191,6 +205,7 @@ impl Registry {
         text.extend(
             request.lasting.map(|range| format!(":{}={}", words::LASTING, values::print_durations(range))),
         );
+        text.push_str(&places::print(request));
         text.extend(request.when.map(|trigger| format!("@{trigger}")));
         text
     }

@@ -1,6 +1,6 @@
 //! Reads the words that follow the kind of a fault.
 
-use super::{nodes, values};
+use super::{nodes, places, values};
 use crate::Selector;
 use crate::description::Variant;
 use crate::intent::Intent;
@@ -92,6 +92,7 @@ impl<'r> Words<'r> {
                     weight.ok_or_else(|| format!("{value:?} is no weight: use a whole number"))?;
             }
             LASTING => self.request.lasting = Some(values::parse_durations(value)?),
+            _ if places::WORDS.contains(&name) => places::read(&mut self.request, name, value)?,
             _ => {
                 let Intent { kind, description, .. } = &self.request.intent;
                 let known: Vec<&str> =
@@ -184,7 +185,7 @@ impl<'r> Words<'r> {
         let request = |of| {
             let request =
                 Request { intent: Intent { of, ..self.request.intent.clone() }, ..self.request.clone() };
-            request.check().map(|()| request)
+            request.check().and_then(|()| places::check(&request)).map(|()| request)
         };
         choices.into_iter().map(request).collect()
     }

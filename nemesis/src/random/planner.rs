@@ -125,7 +125,7 @@ enum Origin {
 impl Origin {
     fn of(request: &Request) -> Origin {
         match request.when {
-            Some(Trigger::Message(_) | Trigger::Log(_)) => Origin::Triggered,
+            Some(Trigger::Message(_) | Trigger::Log(_) | Trigger::Place(_)) => Origin::Triggered,
             _ if request.intent.effect() == Effect::Unknown => Origin::Own,
             _ => Origin::Other,
         }

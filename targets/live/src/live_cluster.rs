@@ -257,6 +257,8 @@ impl<G: Platform> LiveCluster<G> {
         // In the simulator, a failure of a disk itself ends the world.
         if cluster.hosts.simulation().is_none() {
             running.runtime.spawn(faults::disks::watch(Arc::clone(injector)));
+        } else {
+            faults::holds::report(&cluster);
         }
 
         // On a thread of the runtime, because this one may be in another network namespace than the nodes.

@@ -248,6 +248,13 @@ impl<P: Protocol> Simulation<P> {
             self.network.delay_seed.reseed(&mut self.disk_rng, node.0, node.0, self.now);
             let takes = self.disk_rng.exponential(self.environment.sync_mean) + Duration::from_micros(20);
             self.events.schedule(self.now + takes + slowness, Event::Synced { node, incarnation });
+            if !self.awaited_messages.is_empty() {
+                let awaited = history::internal::SYNC_BEGINS
+                    .parse()
+                    .ok()
+                    .filter(|it| self.awaited_messages.contains(it));
+                self.arrived_messages.extend(awaited.map(|kind| (kind, node)));
+            }
         }
         self.perform(node, ready);
         if let Some(disk_fault) = disk_fault.filter(|disk_fault| disk_fault.fails_writing()) {

@@ -41,7 +41,7 @@ pub use variables::{NodeVariables, Variables};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::description::Description;
-    pub use crate::description::scenario::{SETTING as SCENARIO_SETTING, Scenario};
+    pub use crate::description::scenario::{SETTING as SCENARIO_SETTING, Scenario, ScenarioFor};
     pub use crate::description::sections::{CheckSection, When};
     pub use crate::system_spec::{SystemSpec, find, shipped_definitions};
 }

@@ -4,6 +4,7 @@ use crate::backends::Target;
 use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Time;
+use linux::virtual_time::internal::{Survey, Watch};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use vm::{Identity, Notice, OnInterrupt};
@@ -59,6 +60,8 @@ pub struct Task<'t> {
     pub seed: u64,
     /// How many processors each node sees, if the enclosure can choose that.
     pub processors: u32,
+    /// The places to watch, if the enclosure can.
+    pub watch: Option<Watch>,
     /// The time from which the test continues with another seed, and this seed.
     pub branch: Option<(Time, u64)>,
 }
@@ -69,6 +72,11 @@ pub trait Guest {
     /// the programs of this machine.
     fn identity(&self) -> Option<&Identity> {
         None
+    }
+
+    /// Returns the places that its run has reached.
+    fn take_survey(&self) -> Survey {
+        Survey::default()
     }
 
     /// Runs the test, and unpacks its run directory into `to`. It ends early once `stop` is true.

@@ -8,8 +8,9 @@ use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use linux::virtual_time::Output;
-use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, World};
+use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, Survey, World};
 use live::SimulatedPlatform;
+use std::cell::Cell;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -103,12 +104,13 @@ impl Enclosure for Plan {
             epoch: maelstrom::EPOCH_NS as u64,
             control_port: SimulatedPlatform::CONTROL_PORT,
             processors: task.processors,
+            watch: task.watch,
             has_plain_disks: self.has_plain_disks,
             setups: setups::inherited().or_else(|| task.is_one_of_many.then(setups::own)?),
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
-        Ok(Box::new(Loaded { layout, command, seed: task.seed }))
+        Ok(Box::new(Loaded { layout, command, seed: task.seed, survey: Cell::default() }))
     }
 }
 
@@ -117,9 +119,14 @@ struct Loaded {
     layout: Layout,
     command: Vec<OsString>,
     seed: u64,
+    survey: Cell<Survey>,
 }
 
 impl Guest for Loaded {
+    fn take_survey(&self) -> Survey {
+        self.survey.take()
+    }
+
     fn run(
         &self,
         _: &Path,
@@ -154,6 +161,7 @@ impl Guest for Loaded {
             }
         };
 
+        self.survey.set(world.survey());
         notify(Notice::Progress(""));
         if let Some(why) = world.inexact() {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));

@@ -7,9 +7,9 @@ use super::mapping::MappingArgs;
 use super::of_runs::{Trust, trust};
 use super::targets::InfrastructureArgs;
 use super::{
-    BenchArgs, CheckArgs, CompareArgs, DoctorArgs, FaultArgs, InitArgs, ListArgs, MergeArgs, MoreInitArgs,
-    MoreReplayArgs, MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs, SweepArgs,
-    TestArgs, WardenArgs, help, test,
+    BenchArgs, CheckArgs, CompareArgs, CorpusArgs, DoctorArgs, FaultArgs, InitArgs, ListArgs, MergeArgs,
+    MoreInitArgs, MoreReplayArgs, MoreSweepArgs, ReplayArgs, RunsArgs, ServeArgs, ShowArgs, ShrinkArgs,
+    SweepArgs, TestArgs, WardenArgs, help, test,
 };
 use clap::builder::ArgPredicate;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -106,6 +106,19 @@ pub enum Command {
         #[command(flatten)]
         more: MoreSweepArgs,
     },
+    /// Strike at every place in a program, in the simulator, and remember which were tried
+    Search {
+        #[command(flatten)]
+        args: SweepArgs,
+        #[command(flatten)]
+        corpus: CorpusArgs,
+        #[command(flatten)]
+        trust: Trust,
+        #[command(flatten)]
+        output: Output,
+        #[command(flatten)]
+        more: MoreSweepArgs,
+    },
     /// Compare systems under the same operations and faults
     Compare {
         #[command(flatten)]
@@ -113,10 +126,12 @@ pub enum Command {
         #[command(flatten)]
         output: Output,
     },
-    /// Combine the results of the shards of a sweep
+    /// Combine the results of the shards of a sweep or a search
     Merge {
         #[command(flatten)]
         args: MergeArgs,
+        #[command(flatten)]
+        corpus: CorpusArgs,
         #[command(flatten)]
         output: Output,
     },
@@ -210,6 +225,7 @@ impl Command {
             | Command::Replay { output, .. }
             | Command::Shrink { output, .. }
             | Command::Sweep { output, .. }
+            | Command::Search { output, .. }
             | Command::Compare { output, .. }
             | Command::Merge { output, .. }
             | Command::Runs { output, .. }

@@ -1,5 +1,6 @@
 //! The layout of the help: commands in groups, and a `-h` of each that fits on a screen.
 
+use crate::explore::sweep::plan::AUTO_SEEDS;
 use clap::{Arg, Command};
 use std::fmt::Write as _;
 
@@ -17,6 +18,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 5] = [
     (
         "Run many tests",
         &[
+            ("search", "Strike at every place in a program, and remember which were tried"),
             ("sweep", "Run many seeds, systems and workloads"),
             ("compare", "Compare systems under the same operations and faults"),
             ("merge", "Combine the results of a sweep that ran on several machines"),
@@ -68,7 +70,8 @@ Examples:
 const RARE_HEADINGS: [&str; 3] = ["Containers", "SSH", "Kubernetes"];
 
 /// Further options that only `--help` shows, by command.
-const RARE_OPTIONS: [(&str, &[&str]); 3] = [
+const RARE_OPTIONS: [(&str, &[&str]); 4] = [
+    ("search", &["max-anomalies", "no-shrink", "no-swarm", "trust", "seeds", "suite", "crash-points", "bug"]),
     ("test", &["json", "store"]),
     ("check", &["memory-budget", "initial", "nil-is-unknown", "records", "pattern", "map-file"]),
     ("sweep", &["max-anomalies", "no-shrink", "no-swarm", "trust"]),
@@ -86,7 +89,26 @@ pub fn laid_out(program: Command) -> Command {
     }
     template.push_str("Options:\n{options}{after-help}");
 
-    program.help_template(template).after_help(AFTER_COMMANDS).mut_subcommands(shortened)
+    program
+        .help_template(template)
+        .after_help(AFTER_COMMANDS)
+        .mut_subcommands(|command| shortened(with_own_defaults(command)))
+}
+
+/// Gives `search` its own defaults for the options that it shares with `sweep`.
+fn with_own_defaults(command: Command) -> Command {
+    if command.get_name() != "search" {
+        return command;
+    }
+    command.mut_args(|option| match option.get_id().as_str() {
+        "seeds" => option
+            .default_value(AUTO_SEEDS)
+            .help("Seeds: a number of them, a range, or auto for those after the corpus"),
+        "time_budget" => option.help("Start no test after this time [default: 10m]"),
+        "jobs" => option.help("Number of tests at the same time [default: one per processor]"),
+        "options" => option.help("Options of `tribunal test` for every run"),
+        _ => option,
+    })
 }
 
 /// Leaves the rare options and the examples of a command to `--help`.

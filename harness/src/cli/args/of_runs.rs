@@ -200,6 +200,13 @@ pub struct MoreSweepArgs {
     pub dry_run: bool,
 }
 
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct CorpusArgs {
+    /// Directory in which searches remember where they have struck [default: corpus in the store]
+    #[arg(long, value_name = "DIR")]
+    pub corpus: Option<PathBuf>,
+}
+
 const KUBERNETES: &str = "Kubernetes";
 
 fn image(text: &str) -> Result<String, &'static str> {

@@ -108,6 +108,16 @@ pub struct TestArgs {
     /// Show this many processors to each server of --on sim [default: 1, 2 or 4, by the seed]
     #[arg(long, value_name = "N", help_heading = "Faults", hide_short_help = true)]
     pub processors: Option<u32>,
+    /// Inject these faults once, each when a node reaches its place after its time, such as 2s:kill:held=150ms@function:flush
+    /// (see docs/reference/places.md)
+    #[arg(
+        long = "strike",
+        value_name = "LIST",
+        value_delimiter = ',',
+        help_heading = "Faults",
+        hide_short_help = true
+    )]
+    pub strikes: Vec<String>,
     /// Continue without requested faults that the target cannot inject; the report lists them
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub allow_missing: bool,

@@ -4,13 +4,13 @@ use crate::report::count::counted;
 use crate::spec::operations::Operations;
 use history::internal::{Fault, OpenFault};
 use history::{NodeId, Time};
-use nemesis::internal::{Action, Need, Step, describe};
+use nemesis::internal::{Action, Need, Step, Strike, describe};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
 /// A version of a run with fewer operations, faults, nodes or clients, which may still show the anomaly.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Candidate {
     /// The random seed of the run.
     pub seed: u64,
@@ -24,13 +24,19 @@ pub struct Candidate {
     pub operations: Operations,
     /// The faults and repairs, with their times.
     pub faults: Vec<Step>,
+    /// The faults that wait for places in servers, in the order in which they have hit.
+    pub strikes: Vec<Strike>,
 }
 
 impl Display for Candidate {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let (nodes, clients) =
             (counted(self.nodes, "node", "nodes"), counted(self.clients, "client", "clients"));
-        write!(f, "{}, {nodes}, {clients}, {:.2} s", super::size_text(self.size()), self.time.as_secs_f64())
+        write!(f, "{}, {nodes}, {clients}, {:.2} s", super::size_text(self.size()), self.time.as_secs_f64())?;
+        let which = if self.strikes.len() > 1 { "last " } else { "" };
+        self.strikes
+            .last()
+            .map_or(Ok(()), |it| write!(f, "; {which}{} at {}", it.fault.intent.kind, it.at.place))
     }
 }
 
@@ -38,7 +44,7 @@ impl Candidate {
     /// Returns the number of operations, and the number of faults, among which repairs do not count.
     pub fn size(&self) -> (usize, usize) {
         let faults = self.faults.iter().filter(|step| !step.action.is_repair()).count();
-        (self.operations.main.len() + self.operations.finale.len(), faults)
+        (self.operations.main.len() + self.operations.finale.len(), faults + self.strikes.len())
     }
 
     /// Returns whether one of its faults has this need.
@@ -84,7 +90,10 @@ impl Candidate {
     /// Returns the times of all operations and faults of the main phase, ascending.
     pub fn times(&self) -> Vec<Time> {
         let calls = self.operations.main.iter().map(|call| call.time);
-        let mut times: Vec<Time> = calls.chain(self.faults.iter().map(|step| step.at)).collect();
+        let mut times: Vec<Time> = calls
+            .chain(self.faults.iter().map(|step| step.at))
+            .chain(self.strikes.iter().map(|it| Time::ZERO + it.from))
+            .collect();
         times.sort_unstable();
         times.dedup();
         times
@@ -114,6 +123,7 @@ impl Candidate {
         {
             time.0 -= by_ns;
         }
+        self.strikes.iter_mut().filter(|it| Time::ZERO + it.from >= from).for_each(|it| it.from -= by);
         self.time = Duration::from_millis(self.time.saturating_sub(by).as_millis() as u64 + 1);
         self
     }

@@ -9,6 +9,7 @@
 mod candidate;
 mod found_anomaly;
 mod minimize;
+mod strikes;
 mod windows;
 
 use crate::backends::{Cost, Properties};
@@ -127,6 +128,8 @@ pub struct Search {
     failed: Vec<Candidate>,
     /// Parts of the recorded run that may suffice in a virtual machine or for a rule, the smallest first.
     recorded_parts: Vec<Candidate>,
+    /// The recorded test with its strikes that have hit, if it has some of `--strike`.
+    struck: Option<(Test, Vec<String>)>,
 }
 
 impl Search {
@@ -146,33 +149,27 @@ impl Search {
         let target = test.spec.on.properties();
         let time_budget = if target.cost == Cost::High { COSTLY_TIME_BUDGET } else { TIME_BUDGET };
 
-        let whole = Candidate {
-            seed: file.seed,
-            nodes: file.nodes,
-            clients: file.concurrency,
-            time: extension::recorded_time_limit(test.spec.time_limit, history),
-            operations: Operations::of(history, file.concurrency),
-            faults: faults::recorded_steps(history),
-        };
+        let (time_limit, hits) =
+            (test.spec.time_limit, faults::strikes::of_hits(history).map(|(_, strike, _)| strike));
+        let hits = Vec::from_iter(hits.filter(|hit| test.spec.strikes.contains(hit)));
+        let struck = (!hits.is_empty()).then(|| (test.clone(), hits));
         let without_parts = |spec: &mut TestSpec| {
             *spec = TestSpec {
                 allow_missing: true,
+                strikes: Vec::new(),
                 ..spec.clone().following(Operations::default(), Faults::Default)
             }
         };
 
         let only_check = file.application.checks.iter().find(|name| **name == report.checker).cloned();
-        let recorded_parts = match &only_check {
-            Some(_) => windows::around(&whole, report, history),
-            None => found_anomaly::parts_of(&whole, report, &anomaly.name, history),
-        };
 
         let test = test.checking_only(only_check);
         let runs_programs = file.workload.starts_with(workloads::maelstrom::PREFIX);
-        Ok(Search {
-            recorded_parts,
+        let mut search = Search {
+            recorded_parts: Vec::new(),
+            struck,
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
-            best: whole,
+            best: Candidate::default(),
             is_rule: file.application.checks.contains(&report.checker),
             has_roles: !file.application.nodes.is_empty() && !runs_programs,
             runs_programs,
@@ -186,7 +183,33 @@ impl Search {
             last_error: None,
             runs: 0,
             failed: Vec::new(),
-        })
+        };
+        search.begin_with(file, time_limit, history, &analysis.reports);
+        Ok(search)
+    }
+
+    /// Makes a run with the anomaly the best one, and lists its parts that may suffice.
+    fn begin_with(&mut self, file: &TestFile, time_limit: Duration, history: &History, reports: &[Report]) {
+        let whole = Candidate {
+            seed: file.seed,
+            nodes: file.nodes,
+            clients: file.concurrency,
+            time: extension::recorded_time_limit(time_limit, history),
+            operations: Operations::of(history, file.concurrency),
+            faults: faults::recorded_steps(history),
+            strikes: faults::strikes::recorded(history),
+        };
+        let end = || self.wanted.find(reports, history, whole.clients)?.last;
+        self.recorded_parts = match reports.iter().find(|it| it.checker == self.wanted.checker) {
+            Some(report) if whole.strikes.is_empty() && self.is_rule => {
+                windows::around(&whole, report, history)
+            }
+            Some(report) if whole.strikes.is_empty() => {
+                found_anomaly::parts_of(&whole, report, &self.wanted.name, history)
+            }
+            _ => strikes::around_last(&whole, history, end()),
+        };
+        self.best = whole;
     }
 
     /// Prepares the search that begins with the run that was opened at `path`. Smaller runs go into `store`.
@@ -216,7 +239,10 @@ impl Search {
     /// Searches, and passes the progress to `status`. Returns whether the anomaly has occurred again.
     pub fn minimize(&mut self, status: fn(&str)) -> bool {
         self.status = status;
-        let Some(first) = self.reproduce() else { return false };
+        if let Some((test, hits)) = self.struck.take() {
+            self.bisect_strikes(&test, &hits);
+        }
+        let Some(first) = self.reproduce() else { return self.last_reproduction.is_some() };
 
         // Most parts can be left out at the first attempt. Other seeds are worth their time only when little is left.
         let tries = self.tries;
@@ -333,6 +359,11 @@ impl Search {
     }
 
     fn leave_out_faults(&mut self) {
+        let strikes = self.best.strikes.clone();
+        minimize(&strikes, |rest| {
+            self.accept(Candidate { strikes: rest.to_vec(), ..self.best.clone() }).is_some()
+        });
+
         let faults = self.best.faults.clone();
         minimize(&faults, |rest| {
             let fewer = Candidate { faults: rest.to_vec(), ..self.best.clone() };
@@ -476,6 +507,7 @@ impl Search {
             |spec| {
                 spec.concurrency = Some(candidate.clients.to_string());
                 spec.faults = Faults::of_steps(candidate.faults.clone());
+                spec.strikes = candidate.strikes.iter().map(ToString::to_string).collect();
                 spec.operations = Some(Input::Value(candidate.operations.clone()));
             },
         )

@@ -2,6 +2,7 @@
 
 use crate::backends::sim_servers::share_setups;
 use crate::check::reach::Reach;
+use crate::run::places::Explored;
 use crate::run::program;
 use crate::spec::{TestSpec, command, passwords};
 use checkers::Verdict;
@@ -40,6 +41,7 @@ pub struct Ended {
     pub assertions: BTreeMap<String, bool>,
     #[serde(default)]
     pub reach: Reach,
+    pub explored: Option<Explored>,
 }
 
 /// Runs a test in another process, and ends it early when `stop` becomes true.

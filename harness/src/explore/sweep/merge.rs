@@ -12,10 +12,11 @@ use std::path::PathBuf;
 pub struct Merged {
     /// The result of each test that has one.
     pub results: Vec<TestLine>,
-    /// The number of tests without a result.
+    /// The number of tests without a result, or of such parts of a search.
     pub missing: usize,
     /// Whether a test has different verdicts in different directories.
     pub has_conflicts: bool,
+    pub is_search: bool,
 }
 
 impl Merged {
@@ -31,7 +32,9 @@ impl Merged {
 
         let mut results: BTreeMap<Vec<String>, TestLine> = BTreeMap::new();
         let mut has_conflicts = false;
-        for line in all.into_iter().flatten().filter(|line| wanted.contains(&line.test)) {
+        for line in
+            all.into_iter().flatten().filter(|line| whole.search.is_some() || wanted.contains(&line.test))
+        {
             if let Some(other) = results.get(&line.test).filter(|other| !other.is_error()) {
                 has_conflicts |= !line.is_error() && other.conclusion() != line.conclusion();
                 if line.is_error() || line.conclusion() <= other.conclusion() {
@@ -41,8 +44,17 @@ impl Merged {
             results.insert(line.test.clone(), line);
         }
 
-        let missing = count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX));
-        Ok(Merged { results: results.into_values().collect(), missing, has_conflicts })
+        // A search has more tests than it can run, so only a part without any result is missing.
+        let missing = match whole.search {
+            Some(_) => count_missing_parts(sweeps)?,
+            None => count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX)),
+        };
+        Ok(Merged {
+            results: results.into_values().collect(),
+            missing,
+            has_conflicts,
+            is_search: whole.search.is_some(),
+        })
     }
 
     /// Returns the conclusion of the worst test. One without a result counts as unknown.
@@ -55,13 +67,28 @@ impl Merged {
 /// Returns the plan of which these sweeps are parts.
 fn whole_plan(sweeps: &[PathBuf]) -> Result<SweepPlan, HarnessError> {
     let plans = sweeps.iter().map(|sweep| directory::read_plan(sweep)).collect::<Result<Vec<_>, _>>()?;
-    if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| plan.suite != plans[0].suite) {
+    // The parts of a search may have begun with different corpora, and so with different seeds.
+    let identity = |plan: &SweepPlan| {
+        (plan.suite.tests.clone(), plan.search.is_none().then(|| plan.suite.seeds.clone()))
+    };
+    if let Some((_, other)) = plans.iter().zip(sweeps).find(|(plan, _)| identity(plan) != identity(&plans[0]))
+    {
         let (first, other) = (sweeps[0].display(), other.display());
         let why = format!("{first} and {other} are parts of different sweeps");
         return Err(HarnessError::new("merge these results", why));
     }
 
     Ok(SweepPlan { shard: (0, 1), ..plans[0].clone() })
+}
+
+fn count_missing_parts(searches: &[PathBuf]) -> Result<usize, HarnessError> {
+    let (mut found, mut parts) = (BTreeSet::new(), 0);
+    for search in searches {
+        let (part, of) = directory::read_plan(search)?.shard;
+        found.extend((!results::read(search)?.is_empty()).then_some(part));
+        parts = parts.max(of as usize);
+    }
+    Ok(parts.saturating_sub(found.len()))
 }
 
 /// Counts the `wanted` tests without a result, except for those that were left out because of `max_anomalies`.

@@ -6,6 +6,7 @@
 pub(super) mod child;
 pub mod detection;
 pub mod directory;
+mod guided;
 pub mod kept_runs;
 // Its archives need the crate `tar`.
 #[cfg(feature = "cli")]
@@ -23,6 +24,7 @@ use crate::spec::syntax::Syntax;
 use crate::spec::{TestSpec, passwords};
 use child::Ended;
 use cluster::HarnessError;
+use guided::Guidance;
 use plan::SweepPlan;
 use results::{ResultsFile, Subject, TestLine};
 use serde::{Deserialize, Serialize};
@@ -48,6 +50,8 @@ pub struct Sweep {
     max_anomalies: u32,
     /// The lowest seed that has shown each anomaly of each combination with a known bug.
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
+    /// What makes it a search.
+    guidance: Option<Guidance>,
 }
 
 /// How many tests run at a time, and when no further one is started.
@@ -105,10 +109,25 @@ impl Shared {
         }
     }
 
-    /// Returns the line that shows the progress of `total` tests.
-    fn progress(&self, total: usize, begun: Instant) -> String {
+    /// Returns the line that shows the progress of a sweep.
+    fn progress(&self, sweep: &Sweep, begun: Instant) -> String {
+        // Only its time ends a search.
+        if sweep.guidance.is_some() {
+            return format!(
+                "{} in {} s, {} invalid",
+                counted(self.done, "test", "tests"),
+                begun.elapsed().as_secs(),
+                self.invalid
+            );
+        }
+
         let rate = self.done as f64 / begun.elapsed().as_secs_f64();
-        format!("{} of {}, {} invalid, {rate:.1}/s", self.done, counted(total, "test", "tests"), self.invalid)
+        format!(
+            "{} of {}, {} invalid, {rate:.1}/s",
+            self.done,
+            counted(sweep.left.len(), "test", "tests"),
+            self.invalid
+        )
     }
 }
 
@@ -127,7 +146,15 @@ impl Sweep {
         let left = tests.into_iter().enumerate().filter(is_left).collect();
 
         let max_anomalies = plan.max_anomalies.unwrap_or(u32::MAX);
-        Ok(Sweep { directory, file, left, specs, max_anomalies, first_seeds: Mutex::default() })
+        Ok(Sweep {
+            directory,
+            file,
+            left,
+            specs,
+            max_anomalies,
+            first_seeds: Mutex::default(),
+            guidance: None,
+        })
     }
 
     /// Returns the directory of the sweep.
@@ -233,6 +260,7 @@ impl Sweep {
                 || state.failure.is_some()
                 || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
                 || limits.fail_fast && state.invalid > 0;
+            self.guidance.iter().for_each(|it| it.balance(&mut state, self.specs.len(), self.max_anomalies));
             let next = if is_over { None } else { state.next(self.max_anomalies) };
             let Some((number, test)) = next else { return };
             drop(state);
@@ -241,7 +269,7 @@ impl Sweep {
 
             let mut state = lock();
             self.finish(&mut state, (number, test), result, stop.load(Ordering::Relaxed));
-            listener.status(&state.progress(self.left.len(), begun));
+            listener.status(&state.progress(self, begun));
         }
     }
 
@@ -298,6 +326,9 @@ impl Sweep {
         listener: &dyn Listener,
     ) -> Result<TestLine, HarnessError> {
         let (spec, begun) = (self.spec(number, test)?, Instant::now());
+        if let Some(guidance) = &self.guidance {
+            return guidance.test(test, spec, stop, listener);
+        }
 
         // A swarm finds a known bug again and again, and its files take longer than the run.
         let is_known = |anomaly: &str| {
@@ -316,7 +347,7 @@ impl Sweep {
 
 /// Returns the record of a test with these arguments, which has ended after this time.
 fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) -> TestLine {
-    let Ended { verdict, reason, error, run, assertions, reach } = ended;
+    let Ended { verdict, reason, error, run, assertions, reach, .. } = ended;
     // Advice follows on other lines.
     let error = error.and_then(|error| error.lines().next().map(str::to_owned));
 
@@ -329,6 +360,8 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         assertions,
         reach,
         seconds: time.as_secs_f64(),
+        strikes: Vec::new(),
+        learned: Vec::new(),
     }
 }
 

@@ -41,13 +41,16 @@ pub fn complete(
         Some((test, run)) if is_stopped && run.verdict == Verdict::Invalid => {
             return keep(&test, &run, listener);
         }
-        Some((_, run)) if run.has_passed() => return Ok(Ended { reach: run.reach, ..valid }),
+        Some((_, run)) if run.has_passed() => {
+            return Ok(Ended { reach: run.reach, explored: run.explored, ..valid });
+        }
         _ if is_stopped => return Ok(Ended::default()),
         Some((_, run)) if run.verdict == Verdict::Invalid && run.reason().is_some_and(|it| is_known(&it)) => {
             return Ok(Ended {
                 verdict: Some(run.verdict),
                 reason: run.reason(),
                 reach: run.reach,
+                explored: run.explored,
                 ..Ended::default()
             });
         }
@@ -60,7 +63,7 @@ pub fn complete(
     }
 
     let _ = fs::remove_dir_all(&spec.store);
-    Ok(Ended { assertions: ended.assertions, reach: ended.reach, ..valid })
+    Ok(Ended { assertions: ended.assertions, reach: ended.reach, explored: ended.explored, ..valid })
 }
 
 /// Writes a simulated run into a run directory.

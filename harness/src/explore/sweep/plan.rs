@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::env;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use systems::internal::SystemSpec;
 
 /// The largest number of tests.
@@ -38,6 +39,8 @@ pub struct PlanOptions {
     pub shard: Option<String>,
     /// As [`SweepPlan::max_anomalies`].
     pub max_anomalies: Option<u32>,
+    /// For a search, its time and the last seed in its corpus. These choose the seeds if they are [`AUTO_SEEDS`].
+    pub search: Option<(Duration, u64)>,
 }
 
 /// Everything that determines the tests of a sweep, as in `sweep.json`.
@@ -50,6 +53,9 @@ pub struct SweepPlan {
     /// The number of anomalies after which a combination is tested with no further seed; `None` for no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_anomalies: Option<u32>,
+    /// For a search, the name of its file in a corpus.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub search: Option<String>,
 }
 
 /// The seeds and combinations of tests of a sweep, as in the file of `--suite`.
@@ -81,6 +87,9 @@ pub struct Combination {
     pub options: Vec<String>,
 }
 
+/// The seeds of a search that follow those in its corpus.
+pub const AUTO_SEEDS: &str = "auto";
+
 const SWARM: &str = "--swarm";
 
 /// The value of `--bug` that stands for every known bug.
@@ -105,15 +114,13 @@ impl SweepPlan {
     pub fn of(args: &PlanOptions, syntax: &dyn Syntax) -> Result<SweepPlan, HarnessError> {
         let suite = match &args.suite {
             Some(path) => Suite::read(path, syntax)?,
-            None => Suite {
-                seeds: args.seeds.clone(),
-                tests: combinations(args, &options(&args.test_options, args.no_swarm)?)?,
-            },
+            None => Suite { seeds: args.seeds.clone(), tests: combinations(args, &options(args)?)? },
         };
         let shard =
             args.shard.as_deref().map(|text| shard::parse(text, |name| env::var(name).ok())).transpose();
         let shard = shard.map_err(|why| HarnessError::new("use --shard", why))?.unwrap_or((0, 1));
-        let plan = SweepPlan { suite, shard, max_anomalies: args.max_anomalies };
+        let mut plan = SweepPlan { suite, shard, max_anomalies: args.max_anomalies, search: None };
+        args.search.map_or(Ok(()), |(time, last_seed)| plan.make_search(time, last_seed, syntax))?;
 
         // A mistake is reported before the sweep has a directory.
         plan.seeds()?;
@@ -122,6 +129,45 @@ impl SweepPlan {
         }
         plan.suite.tests.iter().try_for_each(|combination| combination.check_options(syntax))?;
         Ok(plan)
+    }
+
+    /// Makes it the plan of a search for this time.
+    fn make_search(
+        &mut self,
+        time: Duration,
+        last_seed: u64,
+        syntax: &dyn Syntax,
+    ) -> Result<(), HarnessError> {
+        /// No machine runs more tests in a second, of protocols and of servers. A longer list would only fill its memory.
+        const RATES: [u64; 2] = [500, 20];
+        const MOST_TESTS: u64 = 1_000_000;
+
+        let specs = Vec::from_iter(self.specs(syntax).into_values().flatten());
+        if let Some(spec) = specs.iter().find(|spec| spec.on.name() != "sim") {
+            let error = HarnessError::new(
+                format!("search on the target {}", spec.on.name()),
+                "only the simulator has places",
+            );
+            return Err(error.advise("Use --on sim, or `tribunal sweep`."));
+        }
+        if specs.iter().any(|spec| !spec.strikes.is_empty()) {
+            return Err(HarnessError::new("use --strike for the tests", "the search chooses their strikes"));
+        }
+
+        if self.suite.seeds == AUTO_SEEDS {
+            let rate = RATES[usize::from(specs.iter().all(|spec| !programs::is_simulated(&spec.system)))];
+            let count = time
+                .as_secs()
+                .max(1)
+                .saturating_mul(rate)
+                .saturating_mul(self.shard.1)
+                .min(MOST_TESTS / specs.len().max(1) as u64);
+            let last_seed = last_seed % (u64::MAX / 2);
+            self.suite.seeds = format!("{}-{}", last_seed + 1, last_seed + count);
+        }
+        self.search =
+            Some(format!("{}-{}", jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%6f"), self.shard.0 + 1));
+        Ok(())
     }
 
     /// Returns the plan as it is stored. A sweep that is resumed takes its passwords from the environment.
@@ -216,7 +262,8 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
 }
 
 /// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.
-fn options(given: &[String], no_swarm: bool) -> Result<Vec<String>, HarnessError> {
+fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
+    let (given, no_swarm) = (&args.test_options, args.no_swarm);
     let has = |flag: &str| given.iter().any(|option| option.split('=').next() == Some(flag));
     if no_swarm && has(SWARM) {
         return Err(HarnessError::new(
@@ -229,7 +276,8 @@ fn options(given: &[String], no_swarm: bool) -> Result<Vec<String>, HarnessError
         || [SWARM, "--nemesis", "--nemesis-file", "--nemesis-interval", "--plan", "--operations"]
             .into_iter()
             .any(has);
-    Ok((!is_chosen).then(|| SWARM.to_owned()).into_iter().chain(given.iter().cloned()).collect())
+    let target = ["--on", "sim"].into_iter().filter(|_| args.search.is_some() && !has("--on"));
+    Ok(target.chain((!is_chosen).then_some(SWARM)).map(str::to_owned).chain(given.iter().cloned()).collect())
 }
 
 /// Returns the combinations that the options request. Without systems, each bug is tested in the first protocol that
@@ -243,10 +291,10 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
     };
     let all = args.bugs.iter().any(|name| name == ALL_BUGS);
     if !args.systems.is_empty() && !all {
-        return Ok(by_scenario(Combination {
-            systems: args.systems.clone(),
-            ..of_system("", args.bugs.clone())
-        }));
+        return Ok(by_scenario(
+            Combination { systems: args.systems.clone(), ..of_system("", args.bugs.clone()) },
+            args.search.is_some(),
+        ));
     }
 
     let bugs: Vec<Bug> = match all {
@@ -282,7 +330,7 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
 
 /// Gives each scenario of the systems a combination of its own, unless the options say what to test. A scenario's faults may be too
 /// harsh for other nodes or settings than its own.
-fn by_scenario(mut all: Combination) -> Vec<Combination> {
+fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
     let has = |flag: &&str| all.options.iter().any(|option| option.split('=').next() == Some(flag));
     let choices = [
         "--nodes",
@@ -308,7 +356,7 @@ fn by_scenario(mut all: Combination) -> Vec<Combination> {
     let mut combinations = Vec::new();
     for system in std::mem::take(&mut all.systems) {
         let scenarios = match systems::internal::find(&system) {
-            Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on.as_deref()),
+            Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on.as_deref(), is_search),
             _ => Vec::new(),
         };
         let of_scenario = |further: &Vec<String>| Combination {
@@ -382,7 +430,12 @@ mod tests {
             bugs: Vec::new(),
             options: text(&["--swarm"]),
         };
-        SweepPlan { suite: Suite { seeds: seeds.to_owned(), tests: vec![first] }, shard, max_anomalies: None }
+        SweepPlan {
+            suite: Suite { seeds: seeds.to_owned(), tests: vec![first] },
+            shard,
+            max_anomalies: None,
+            search: None,
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::check::reach::Reach;
 use crate::explore::Conclusion;
+use crate::explore::search::Record;
 use crate::report::count::counted;
 use crate::spec::command;
 use crate::store::files;
@@ -36,6 +37,12 @@ pub struct TestLine {
     pub reach: Reach,
     /// How long the test took, in seconds.
     pub seconds: f64,
+    /// The strikes that a search has added to the test, unless it is valid. Its seed is that of `subject`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strikes: Vec<String>,
+    /// What the search has learned from it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub learned: Vec<Record>,
 }
 
 /// What a test has tested.
@@ -74,6 +81,8 @@ impl TestLine {
             assertions: BTreeMap::new(),
             reach: Reach::default(),
             seconds: 0.1,
+            strikes: Vec::new(),
+            learned: Vec::new(),
         }
     }
 
@@ -279,7 +288,10 @@ pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
         .into_iter()
         .map(|((verdict, what), mut lines)| {
             // Threads finish in any order.
-            lines.sort_by_key(|line| (line.test.len(), combination(&line.test), line.subject.seed));
+            lines.sort_by_key(|line| {
+                let has_files = line.strikes.is_empty() || line.run.is_some();
+                (!has_files, line.strikes.len(), line.test.len(), combination(&line.test), line.subject.seed)
+            });
             (format!("{verdict}  {what}"), lines)
         })
         .collect();
@@ -291,7 +303,18 @@ pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
 
 /// Returns the command that repeats the first run of a group.
 pub fn reproduce_command(runs: &[&TestLine]) -> String {
-    format!("tribunal {}", command::quote_for_shell(&runs[0].test))
+    const SHORT_LIST: usize = 3;
+    let TestLine { test, strikes, subject, run, .. } = runs[0];
+    let words = match (run, subject.seed.filter(|_| !strikes.is_empty())) {
+        (Some(run), _) if strikes.len() > SHORT_LIST => vec!["replay".to_owned(), run.display().to_string()],
+        (_, Some(seed)) => [
+            combination(test),
+            &["--seed".to_owned(), seed.to_string(), "--strike".to_owned(), strikes.join(",")],
+        ]
+        .concat(),
+        _ => test.clone(),
+    };
+    format!("tribunal {}", command::quote_for_shell(&words))
 }
 
 /// Returns the summary of a sweep as text: the number of runs by verdict, and each group of anomalies. `smallest` maps

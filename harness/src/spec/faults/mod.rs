@@ -5,6 +5,7 @@
 
 mod planned;
 mod requested;
+pub mod strikes;
 mod tolerated;
 
 pub use planned::{FaultPlanner, PlannedFaults};
@@ -13,9 +14,10 @@ pub use tolerated::{DEFAULT_FAULTS, tolerated_faults};
 
 use super::TestSpec;
 use cluster::HarnessError;
-use history::internal::{CallTrigger, Trigger};
+use history::internal::{ANY_PLACE, CallTrigger, Fault, Trigger};
 use history::{AwaitedEvent, Event, History, Phase, Rng, Time};
 use nemesis::internal::{Registry, Request, Step};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use systems::internal::SystemSpec;
 
@@ -62,22 +64,36 @@ pub fn check_leader<'r>(
 /// loop may have taken to notice it.
 const BEFORE_CRASH_POINT: Duration = Duration::from_millis(4);
 
-/// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them.
+/// Returns the faults and repairs of the main phase of a history, as steps of a plan that repeats them. Those of
+/// [`strikes::recorded`] are left out.
 pub fn recorded_steps(history: &History) -> Vec<Step> {
     let (mut main, mut begin, mut faults) = (false, Time::ZERO, Vec::new());
-    let mut call = None;
+    let (mut call, mut is_struck, has_strikes) = (None, false, !strikes::recorded(history).is_empty());
+    let mut unrepaired = BTreeSet::new();
     for entry in history.entries() {
         match &entry.event {
             Event::Noticed { moment: AwaitedEvent::Received(name), .. } => {
-                call = CallTrigger::named(&name.to_string())
+                call = CallTrigger::named(&name.to_string());
+                is_struck = has_strikes && name.to_string() == ANY_PLACE;
             }
+            Event::Injected { .. } => is_struck = false,
             Event::Phase(phase) => (main, begin) = (*phase == Phase::Main, entry.time),
             Event::Inject(fault) if main => {
+                let fault = Fault::from((**fault).clone());
+                let is_of_strike = match &fault {
+                    Fault::Repair(kind) => !unrepaired.remove(kind),
+                    _ => std::mem::take(&mut is_struck) || strikes::of_hold(&fault).is_some(),
+                };
+                if has_strikes && is_of_strike {
+                    continue;
+                }
+                unrepaired.extend((!fault.is_repair()).then(|| fault.kind()));
+
                 // No time is exact enough to strike between two system calls again.
                 let when = call.take().map(|call| Trigger::Call(CallTrigger { nth: Some(1), ..call }));
                 let earlier = if when.is_some() { BEFORE_CRASH_POINT } else { Duration::ZERO };
                 let at = Time::ZERO + entry.time.since(begin).saturating_sub(earlier);
-                faults.push(Step { when, ..Step::exact(at, (**fault).clone().into()) });
+                faults.push(Step { when, ..Step::exact(at, fault) });
             }
             _ => {}
         }

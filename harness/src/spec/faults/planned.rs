@@ -5,7 +5,7 @@ use super::tolerated::{
     crash_loops, documented_faults, is_application, is_default, left_out, obstacle, replaces_pods,
     tolerated_faults,
 };
-use super::{check_leader, registry};
+use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
 use crate::spec::themes::Theme;
 use cluster::HarnessError;
@@ -90,6 +90,13 @@ impl FaultPlanner<'_> {
             .and_then(|()| of_steps())
             .map_err(|why| HarnessError::new("inject the requested faults", why))?;
 
+        for strike in strikes::parse(self.spec, self.system)? {
+            let checked = self
+                .check_request(&strike.fault)
+                .and_then(|()| self.support.check(&strike.fault.intent.kind));
+            checked.map_err(|why| HarnessError::new("use --strike", why))?;
+        }
+
         let requested_kinds = schedule.requests().map(|request| request.intent.kind.clone());
         let mut kinds: BTreeSet<Kind> =
             requested_kinds.chain(steps().map(|step| step.action.kind())).collect();
@@ -115,6 +122,22 @@ impl FaultPlanner<'_> {
             order: schedule.order,
             extensible: is_open.then(|| for_extension(schedule)),
         })
+    }
+
+    /// Returns the faults from which a swarm would draw, without their triggers and times.
+    ///
+    /// # Errors
+    /// If the definition names an unknown one.
+    pub fn promised(self, requested: &RequestedFaults) -> Result<Vec<Intent>, HarnessError> {
+        let tolerated = tolerated_faults(self.system, self.support)?;
+        let all = if let RequestedFaults::Listed(file) = requested {
+            file.list.faults.or_all(&tolerated)
+        } else {
+            &tolerated
+        };
+        let possible =
+            all.iter().filter(|fault| obstacle(fault, self.system, self.nodes, self.support).is_none());
+        Ok(possible.map(|fault| fault.intent.clone()).collect())
     }
 
     /// Draws the intent for a fault that is to be injected at once.
@@ -244,6 +267,11 @@ impl FaultPlanner<'_> {
                     .to_owned(),
             );
         }
+        match when {
+Some(Trigger::Place(at)) if at.of_role().is_some() && !properties.is_simulated => return Err(format!("{} is a place of protocols and nodes for Maelstrom with --on sim", at.place)),
+Some(Trigger::Place(at)) if at.of_role().is_none() && (!properties.has_crash_points || properties.is_simulated) => return Err("a fault can wait for a place in a program only with --on sim, and for a server with a definition".to_owned()),
+_ => {}
+}
         if matches!(when, Some(Trigger::Log(_))) && !properties.has_live_logs {
             let why = "triggers need the logs of nodes, which arrive from other hosts only when they exit; use --on netns";
             return Err(why.to_owned());

@@ -122,7 +122,8 @@ impl RequestedFaults {
     /// Returns whether nodes get lossy disks: if faults need them, and the target can have them.
     pub fn get_lossy_disks(&self, spec: &TestSpec) -> bool {
         // Crash points are calls on the files of these disks.
-        let may_need_files = spec.on.properties().has_crash_points && self.has_named_trigger();
+        let may_need_files = spec.on.properties().has_crash_points
+            && (self.has_places(spec) || self.awaits(|it| matches!(it, Trigger::Call(_) | Trigger::Log(_))));
         (self.needs(Need::LossyDisks) || may_need_files)
             && match spec.on.properties().disks {
                 Disks::Local => linux::disk::check_support_at(&spec.store).is_ok(),
@@ -131,9 +132,14 @@ impl RequestedFaults {
             }
     }
 
-    /// Returns whether a fault waits for a system call, or for a trigger of the definition.
-    fn has_named_trigger(&self) -> bool {
-        let is_named = |when| matches!(when, Some(Trigger::Call(_) | Trigger::Log(_)));
+    /// Returns whether a fault may wait for a place.
+    pub fn has_places(&self, spec: &TestSpec) -> bool {
+        !spec.strikes.is_empty() || self.awaits(|it| matches!(it, Trigger::Place(_)))
+    }
+
+    /// Returns whether a fault waits for such a trigger.
+    fn awaits(&self, is_meant: fn(Trigger) -> bool) -> bool {
+        let is_named = |when: Option<Trigger>| when.is_some_and(is_meant);
         match self {
             RequestedFaults::Listed(file) => {
                 let mut requests =

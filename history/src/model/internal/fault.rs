@@ -130,7 +130,9 @@ impl fmt::Display for OpenFault {
         let nodes: Vec<String> = self.nodes.iter().map(NodeId::to_string).collect();
         write!(f, " {}", nodes.join(" "))?;
 
-        for (place, (name, value)) in self.parameters.iter().enumerate() {
+        for (place, (name, value)) in
+            self.parameters.iter().filter(|(name, _)| *name != super::STRIKE).enumerate()
+        {
             let links =
                 serde_json::from_value::<Vec<Link>>(value.clone()).ok().filter(|links| !links.is_empty());
             let links = links.map(|links| Vec::from_iter(links.iter().map(Link::to_string)).join(" "));

@@ -4,6 +4,7 @@ mod call_name;
 mod end;
 mod evidence;
 mod fault;
+mod place;
 mod traffic;
 mod trigger;
 
@@ -14,5 +15,6 @@ pub use call_name::CallName;
 pub use end::End;
 pub use evidence::{Evidence, FIRST_START_LOSSES, Fact, FaultResult};
 pub use fault::{Fault, Kind, OpenFault};
+pub use place::{ANY_PLACE, HOLD, PLACES_IN_CODE, PLACES_OF_ROLES, PlaceTrigger, STRIKE, SYNC_BEGINS};
 pub use traffic::ServiceTraffic;
 pub use trigger::{Access, CallTrigger, CrashPoint, LogTrigger, Trigger};

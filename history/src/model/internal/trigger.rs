@@ -1,5 +1,6 @@
 //! What a fault can wait for.
 
+use super::PlaceTrigger;
 use crate::{AwaitedEvent, MessageKind};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -18,6 +19,8 @@ pub enum Trigger {
     Log(LogTrigger),
     /// A node is about to make a system call.
     Call(CallTrigger),
+    /// A thread of a node has reached a place.
+    Place(PlaceTrigger),
 }
 
 /// A kind of system call at which a fault can strike.
@@ -108,6 +111,7 @@ impl fmt::Display for Trigger {
         match self {
             Trigger::Log(LogTrigger(name)) => name.fmt(f),
             Trigger::Call(call) => call.fmt(f),
+            Trigger::Place(at) => f.write_str(at.place),
             other => AwaitedEvent::from(*other).fmt(f),
         }
     }

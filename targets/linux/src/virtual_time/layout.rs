@@ -1,5 +1,6 @@
 //! What the machines of a world see of this one. Their own paths are the same in every run, because programs depend on them.
 
+use super::place_data::Watch;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -45,6 +46,8 @@ pub struct Layout {
     pub has_plain_disks: bool,
     /// The file, empty at first, in which several worlds keep the results of setups for each other.
     pub setups: Option<PathBuf>,
+    /// The places to watch; `None` if no fault will wait for one.
+    pub watch: Option<Watch>,
 }
 
 impl Layout {

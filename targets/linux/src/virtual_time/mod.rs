@@ -5,10 +5,11 @@
 //! waits; the seed chooses the next. When all wait, [`Sandbox::run`] returns, and its caller decides how much time passes. So
 //! computing takes no time, except that each reading of the clock advances it a little. Files and pipes are the kernel's.
 //!
-//! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`, `network/` and
-//! `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed cannot repeat.
+//! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`, `network/`,
+//! `places/` and `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed cannot repeat.
 
 mod layout;
+mod place_data;
 mod requests;
 #[cfg(not(target_arch = "x86_64"))]
 mod unsupported;
@@ -16,9 +17,13 @@ mod unsupported;
 #[cfg(target_arch = "x86_64")]
 mod calls;
 #[cfg(target_arch = "x86_64")]
+mod code;
+#[cfg(target_arch = "x86_64")]
 mod disks;
 #[cfg(target_arch = "x86_64")]
 mod network;
+#[cfg(target_arch = "x86_64")]
+mod places;
 #[cfg(target_arch = "x86_64")]
 mod profile;
 #[cfg(target_arch = "x86_64")]
@@ -52,6 +57,7 @@ pub use {sandbox::Sandbox, supervisor::Supervisor};
 #[doc(hidden)]
 pub mod internal {
     pub use super::layout::{HOME, Layout, PROGRAM, PROJECT, REVISION, RUN};
+    pub use super::place_data::{Ambush, Catalogued, Depth, PlaceHit, Survey, Visit, Watch};
     pub use super::requests::{
         Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,
     };

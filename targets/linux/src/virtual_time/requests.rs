@@ -1,5 +1,6 @@
 //! What the controller of a test, which runs inside a world, requests from that world.
 
+use super::place_data::{Ambush, PlaceHit};
 use crate::clock::{ClockChange, ClockShifts};
 use crate::disk::internal::{DiskModel, PowerCut};
 use crate::disk::{DiskCounters, DiskFaults};
@@ -148,6 +149,12 @@ pub enum Request {
     Await(Vec<CrashPoint>),
     /// Returns the crash points that were reached since the last such request: [`Answer::Reached`].
     TakeReached,
+    /// Begins or ends the time in which the ambushes of the layout wait.
+    MainPhase(bool),
+    /// Waits for these places, in place of those of the last such request.
+    AwaitPlaces(Vec<Ambush>),
+    /// Waits until an ambush has hit: [`Answer::PlaceHits`].
+    AwaitHits,
     /// Delays threads of nodes often and for long during this time.
     DelayThreads(Duration),
     /// Pauses one of the next threads of a machine that make a system call.
@@ -198,6 +205,8 @@ pub enum Answer {
     Disk(DiskCounters),
     /// The calls at which nodes were stopped.
     Reached(Vec<Reached>),
+    /// The places at which faults strike.
+    PlaceHits(Vec<PlaceHit>),
     /// The setup takes so long. The node must wait, and send its request again.
     SetUpAfter(Duration),
     /// The node must run the setup itself.

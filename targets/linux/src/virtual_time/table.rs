@@ -5,8 +5,8 @@
 use super::calls::files::{changes, listings, mappings, names, opening, status, syncs};
 use super::calls::sockets::{self, batches, options};
 use super::calls::{
-    Call, Handler, Outcome, async_io, descriptors, futexes, ipc, polling, processes, reads, signal_files,
-    signals, splices, system, time, timers, writes,
+    Call, Handler, Outcome, async_io, descriptors, futexes, ipc, places, polling, processes, reads,
+    signal_files, signals, splices, system, time, timers, writes,
 };
 use super::profile::Profile;
 use super::setups::footprint;
@@ -37,15 +37,25 @@ pub struct Row {
     pub is_visible: bool,
     /// Whether it makes no descriptor ready, so that none need be polled after it.
     pub is_quiet: bool,
-    /// Whether it stops only if disks can lose data. That stop must leave no trace, or a late power cut would change the whole run.
-    pub needs_disks: bool,
+    /// Whether it stops only if disks can lose data.
+    needs_disks: bool,
+    /// Whether its stops depend on later faults. They must not count then, or a late fault would change the whole run.
+    pub is_traceless: bool,
     stops: Stops,
 }
 
 impl Row {
     const fn new(policy: Policy) -> Row {
         let stops = if matches!(policy, Policy::Kernel(_)) { Stops::Never } else { Stops::Always };
-        Row { name: "", policy, is_visible: false, is_quiet: false, stops, needs_disks: false }
+        Row {
+            name: "",
+            policy,
+            is_visible: false,
+            is_quiet: false,
+            stops,
+            needs_disks: false,
+            is_traceless: false,
+        }
     }
 
     const fn visible(self) -> Row {
@@ -62,7 +72,11 @@ impl Row {
     }
 
     const fn only_with_disks(self) -> Row {
-        Row { needs_disks: true, is_quiet: true, ..self }
+        Row { needs_disks: true, ..self.traceless() }
+    }
+
+    const fn traceless(self) -> Row {
+        Row { is_traceless: true, is_quiet: true, ..self }
     }
 }
 
@@ -134,7 +148,7 @@ pub static ROWS: [Row; 512] = rows! {
     10 mprotect: handled!(mappings::mprotect).only(WithBits(2, libc::PROT_WRITE)).only_with_disks(),
     11 munmap: MEMORY,
     12 brk: MEMORY,
-    13 rt_sigaction: SIGNALS,
+    13 rt_sigaction: handled!(places::rt_sigaction).only(WithValues(0, &[libc::SIGTRAP])).traceless(),
     14 rt_sigprocmask: SIGNALS,
     15 rt_sigreturn: SIGNALS,
     16 ioctl: handled!(descriptors::ioctl).only(WithValues(1, descriptors::REQUESTS)),
@@ -306,7 +320,7 @@ pub static ROWS: [Row; 512] = rows! {
     182 putpmsg: NONE,
     183 afs_syscall: NONE,
     184 tuxcall: handled!(system::request),
-    185 security: NONE,
+    185 security: handled!(places::report).traceless(),
     186 gettid: PROCESS,
     187 readahead: LOOKUP,
     188 setxattr: ATTRIBUTE,

@@ -2,6 +2,7 @@
 
 use super::NEVER;
 use super::calls::{Call, Machine, Step};
+use super::places::Passage;
 use super::schedule::Scheduler;
 use super::schedule::clock::SECOND;
 use super::schedule::order::Interruption;
@@ -82,6 +83,11 @@ impl Turn<'_> {
         }
 
         (self.thread.deadline, self.thread.known_signals) = (NEVER, 0);
+        // The first process of a machine is Tribunal's own.
+        if self.machine.has_places && self.thread.leader != self.scheduler.first {
+            let program = &mut self.scheduler.process(self.thread.leader).program;
+            self.machine.shared.borrow_mut().places.prepare(program, self.thread.tracee, self.machine.host);
+        }
         self.scheduler.show_clocks(self.thread);
         // A thread that has spun probably still does, which is quicker to see than to wait for.
         let halt = self.thread.spins_in.take().and_then(|length| self.examine(length));
@@ -89,9 +95,29 @@ impl Turn<'_> {
         self.scheduler.collect_clock(self.thread);
 
         match halt {
+            Halt::At(stop @ Stop::Signal(libc::SIGTRAP)) => {
+                self.pass_breakpoint().unwrap_or_else(|| self.handle(stop))
+            }
             Halt::At(stop) => self.handle(stop),
             Halt::For(time) => self.pause(time),
         }
+    }
+
+    /// Handles the breakpoint of a place, if the thread stands at one. That leaves no trace unless a fault strikes.
+    fn pass_breakpoint(&mut self) -> Option<Next> {
+        let of = |leader| self.scheduler.processes.iter().find(|it| it.leader == leader)?.program.as_ref();
+        let program = of(self.thread.leader)?;
+        let parent = program.parent.and_then(|parent| Some((parent, of(parent)?)));
+
+        let passage = self.machine.shared.borrow_mut().places.pass(program, self.thread.tracee, parent)?;
+        Some(match passage {
+            Passage::GoesOn => Next::Continues,
+            Passage::Stopped(stop) => self.handle(stop),
+            Passage::Held(time) => {
+                self.machine.hold(self.scheduler, self.thread, time);
+                Next::Waits
+            }
+        })
     }
 
     fn pause(&mut self, time: u64) -> Next {
@@ -281,7 +307,7 @@ impl Turn<'_> {
         let (scheduler, thread) = (&mut *self.scheduler, &mut *self.thread);
         let call = thread.call.insert(SystemCall::of(thread.tracee));
         let number = call.number();
-        thread.stops.1 += u32::from(!table::row(number).needs_disks);
+        thread.stops.1 += u32::from(!table::row(number).is_traceless);
 
         if self.machine.footprint.as_mut().is_some_and(|it| !it.admits(thread.tracee, call)) {
             scheduler.obstacle = Some("the setup needs its true node".to_owned());

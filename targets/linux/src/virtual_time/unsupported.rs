@@ -70,6 +70,10 @@ impl World {
         match self.0 {}
     }
 
+    pub fn survey(&self) -> super::place_data::Survey {
+        match self.0 {}
+    }
+
     pub fn elapsed(&self) -> std::time::Duration {
         match self.0 {}
     }

@@ -11,6 +11,7 @@ mod crash_points;
 mod data_corruption;
 pub(crate) mod disks;
 pub mod first_start;
+pub(crate) mod holds;
 mod injector;
 mod lasting;
 mod links;
@@ -57,8 +58,14 @@ pub struct Mechanism {
 }
 
 /// The mechanism for each such kind.
-pub const MECHANISMS: &[Mechanism] =
-    &[connections::CONNECTIONS, requests::REQUESTS, names::NAMES, thread_pauses::PAUSES, pods::PODS];
+pub const MECHANISMS: &[Mechanism] = &[
+    connections::CONNECTIONS,
+    requests::REQUESTS,
+    names::NAMES,
+    thread_pauses::PAUSES,
+    holds::HOLDS,
+    pods::PODS,
+];
 
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.

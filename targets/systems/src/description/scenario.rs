@@ -17,6 +17,8 @@ pub struct Scenario {
     /// Whether sweeps run it in the simulator, and leave it out elsewhere.
     #[serde(default)]
     pub simulated: bool,
+    /// The only one of the two commands that runs it; `None` for both.
+    pub only: Option<ScenarioFor>,
     /// A command that must succeed on this machine, or sweeps leave the scenario out.
     #[serde(default)]
     pub needs: Vec<String>,
@@ -31,6 +33,16 @@ pub struct Scenario {
     /// The values of options of the client.
     #[serde(default)]
     pub client: BTreeMap<String, SettingRange>,
+}
+
+/// A command that runs the scenarios of a system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ScenarioFor {
+    /// `tribunal sweep`.
+    Sweep,
+    /// `tribunal search`.
+    Search,
 }
 
 impl Description {

@@ -265,7 +265,7 @@ impl<'c> Controller<'c> {
             ended.len(),
             self.job.parts
         );
-        self.listener.status(&format!("{}; {parts}", shared.progress(self.sweep.left.len(), self.begun)));
+        self.listener.status(&format!("{}; {parts}", shared.progress(self.sweep, self.begun)));
     }
 
     /// Returns whether the Job is complete.
@@ -384,6 +384,7 @@ impl<'c> Controller<'c> {
             tests: left.iter().filter(is_its).map(|(number, test)| (*number, test.clone())).collect(),
             limits: Limits { jobs: Some(self.job.threads), time_budget, ..self.limits },
             working_directory: self.working_directory.to_owned(),
+            corpus: self.sweep.guidance.as_ref().map(|guidance| guidance.records.clone()),
         }
     }
 

@@ -3,6 +3,7 @@
 //! The pod sends `Ready`, the controller an `Assignment`, the pod a `Result` for each test and then `End`. The controller confirms with
 //! an empty line that it has recorded everything.
 
+use crate::explore::search::Record;
 use crate::explore::sweep::Limits;
 use crate::explore::sweep::results::TestLine;
 use flate2::Compression;
@@ -23,6 +24,8 @@ pub(super) struct Assignment {
     pub max_anomalies: u32,
     pub limits: Limits,
     pub working_directory: PathBuf,
+    /// The corpus, if the sweep is a search.
+    pub corpus: Option<Vec<Record>>,
 }
 
 /// A message from a pod.

@@ -4,7 +4,7 @@
 use super::messages::{self, Assignment, Report};
 use crate::explore::Listener;
 use crate::explore::sweep::results::{self, ResultsFile, TestLine};
-use crate::explore::sweep::{Limits, Sweep, kept_runs, plan};
+use crate::explore::sweep::{Guidance, Limits, Sweep, kept_runs, plan};
 use crate::spec::syntax::Syntax;
 use cluster::HarnessError;
 use serde::de::DeserializeOwned;
@@ -65,7 +65,7 @@ impl Part {
         if !wait_for(directory, ASSIGNMENT, stop)? {
             return Ok(None);
         }
-        let Assignment { tests, max_anomalies, limits, working_directory } =
+        let Assignment { tests, max_anomalies, limits, working_directory, corpus } =
             read(&directory.join(ASSIGNMENT)).map_err(|error| unusable(directory, &error))?;
 
         let entered =
@@ -84,6 +84,7 @@ impl Part {
             specs,
             max_anomalies,
             first_seeds: Mutex::default(),
+            guidance: corpus.map(Guidance::new),
         };
         Ok(Some(Part { sweep, limits }))
     }

@@ -4,7 +4,9 @@ use super::Shared;
 use super::async_io::AsyncIo;
 use crate::disk::internal::FileId;
 use crate::virtual_time::profile::Profile;
-use crate::virtual_time::requests::Host;
+use crate::virtual_time::requests::{CONTROLLER, Host};
+use crate::virtual_time::schedule::Scheduler;
+use crate::virtual_time::schedule::thread::Thread;
 use crate::virtual_time::setups::footprint::Footprint;
 use crate::virtual_time::trace::tracee::Tracee;
 use std::cell::RefCell;
@@ -22,6 +24,8 @@ pub struct Machine {
     pub requests: Vec<(Tracee, Vec<u8>)>,
     /// Whether a thread has reached a crash point, so that no other may run.
     pub is_held: bool,
+    /// Whether the places in its programs are watched.
+    pub has_places: bool,
     /// Whether `open` may have to wait. Until then, its path need not be looked up.
     pub has_named_pipes: bool,
     /// Whether a program uses inotify(7), which calls that do not stop can make ready.
@@ -37,6 +41,12 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// Holds the running thread for a time or, with none, the whole machine until the fault is there.
+    pub fn hold(&mut self, scheduler: &Scheduler, thread: &mut Thread, time: u64) {
+        self.is_held |= time == 0;
+        (thread.is_ready, thread.held_until) = (true, (time > 0).then(|| scheduler.after(time)));
+    }
+
     pub fn new(host: Host, profile: Profile, shared: &Rc<RefCell<Shared>>) -> Machine {
         Machine {
             host,
@@ -45,6 +55,7 @@ impl Machine {
             boots: 0,
             requests: Vec::new(),
             is_held: false,
+            has_places: host != CONTROLLER && shared.borrow().places.are_watched(),
             has_named_pipes: false,
             watches_files: false,
             inexact: None,

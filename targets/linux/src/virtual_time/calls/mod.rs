@@ -8,6 +8,7 @@ pub mod files;
 pub mod futexes;
 pub mod ipc;
 mod machine;
+pub mod places;
 pub mod polling;
 pub mod processes;
 pub mod reads;
@@ -29,12 +30,10 @@ pub use shared::Shared;
 use super::schedule::Scheduler;
 use super::schedule::descriptors::Descriptor;
 use super::schedule::thread::{Streak, Thread, Waiting};
-use super::storage::Files;
 use super::trace::channel::Channel;
 use super::trace::system_call::SystemCall;
 use super::trace::tracee::Tracee;
 use super::{NEVER, RESOLUTION};
-use history::internal::Access;
 use std::io;
 use std::rc::Rc;
 
@@ -186,16 +185,6 @@ impl<'c> Call<'c> {
     fn wait(&mut self, waiting: Waiting, late: i32) -> Outcome {
         require(!self.has_expired(), late)?;
         if self.thread.is_interrupted(0) { self.interrupt() } else { Ok(Step::Wait(waiting)) }
-    }
-
-    /// Counts it for crash points. `subject` returns its file or receiver, or `None` if it does not count. Returns whether it is
-    /// one. Then the machine is held, and the call must wait.
-    fn reaches(&mut self, access: Access, subject: impl FnOnce(&Files) -> Option<String>) -> bool {
-        let Shared { crash_points, files, .. } = self.shared;
-        let is_reached = crash_points.reach(self.machine.host, access, || subject(files));
-        self.machine.is_held |= is_reached;
-        self.thread.is_ready |= is_reached;
-        is_reached
     }
 
     /// Ends the run because of an error of the supervisor, for which the program must not be blamed. It never sees the number.

@@ -1,8 +1,9 @@
-//! What outlasts the programs on machines: the network, the disks and the crash points.
+//! What outlasts the programs on machines: the network, the disks, the crash points and the places.
 
 use crate::disk::internal::Mirror;
 use crate::net::requests::Tamperer;
 use crate::virtual_time::network::Network;
+use crate::virtual_time::places::Places;
 use crate::virtual_time::requests::{Answer, Host, Request};
 use crate::virtual_time::storage::{CrashPoints, Files};
 use history::Rng;
@@ -21,6 +22,7 @@ pub struct Shared {
     pub network: Network,
     pub files: Files,
     pub crash_points: CrashPoints,
+    pub places: Places,
 }
 
 impl Shared {
@@ -30,7 +32,7 @@ impl Shared {
             Network::new(control_port, rng.split("network")).map_err(|error| format!("epoll: {error}"))?;
         let (files, crash_points) =
             (Files::new(rng.split("disks")), CrashPoints::new(rng.split("crash points")));
-        Ok(Rc::new(RefCell::new(Shared { network, files, crash_points })))
+        Ok(Rc::new(RefCell::new(Shared { network, files, crash_points, places: Places::default() })))
     }
 
     /// Lets a directory be the disk of a machine, in place of an earlier one. What it contains is durable.
@@ -90,6 +92,14 @@ impl Shared {
                 Answer::Done
             }
             Request::TakeReached => Answer::Reached(std::mem::take(&mut self.crash_points.reached)),
+            Request::MainPhase(lasts) => {
+                self.places.set_main_phase(lasts);
+                Answer::Done
+            }
+            Request::AwaitPlaces(ambushes) => {
+                self.places.request(ambushes);
+                Answer::Done
+            }
             other => return Err(format!("this request has no handler; please report this bug: {other:?}")),
         })
     }

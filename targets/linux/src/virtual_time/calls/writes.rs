@@ -4,6 +4,7 @@ use super::files::changes::{self, FileWrite};
 use super::transfer::{Transfer, without_blocking};
 use super::{Call, Outcome, Step, number_of, require, signal_files, sockets, terminals};
 use crate::virtual_time::schedule::descriptors::Kind;
+use crate::virtual_time::schedule::thread::Waiting;
 use crate::virtual_time::schedule::timers::TimerId;
 use crate::virtual_time::trace::{channel, streams};
 use libc::POLLOUT;
@@ -61,6 +62,11 @@ pub fn sendmsg(call: &mut Call<'_>, number: i32, message: u64, flags: i32) -> Ou
 }
 
 fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, options: i32) -> Outcome {
+    if call.reaches_text(transfer) {
+        return Ok(Step::Wait(Waiting::Printing));
+    }
+    call.waited.take_if(|waited| matches!(waited, Waiting::Printing));
+
     let file = &*transfer.descriptor;
     match file.kind {
         Kind::File => {

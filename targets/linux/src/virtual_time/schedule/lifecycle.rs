@@ -29,6 +29,8 @@ impl Scheduler {
             Err(error) => return self.obstacle = Some(format!("pidfd_open: {error}")),
         };
         let clocks = parent.and_then(|parent| self.process(parent.leader).clocks.clone());
+        let mut program = parent.and_then(|parent| self.process(parent.leader).program.clone());
+        program.iter_mut().for_each(|program| program.parent = parent.map(|it| it.leader));
         let (rng, suspends) = (Rng::new(self.seeds.bits()), parent.filter(|_| suspends).map(|it| it.tracee));
         self.processes.push(Process {
             leader: tracee,
@@ -39,6 +41,7 @@ impl Scheduler {
             suspends,
             used: 0,
             stat: None,
+            program,
         });
 
         for file in &mut self.signal_files {
@@ -54,7 +57,7 @@ impl Scheduler {
         self.leave_program(leader);
 
         let process = self.process(leader);
-        (thread.tracee, thread.id) = (leader, process.id);
+        (thread.tracee, thread.id, process.program) = (leader, process.id, None);
         match vdso::install(leader, &process.handle, &mut process.rng) {
             Ok(page) => process.clocks = Some(Rc::new(page)),
             Err(why) => self.obstacle = Some(why),

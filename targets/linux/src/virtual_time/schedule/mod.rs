@@ -95,12 +95,19 @@ impl Scheduler {
     /// Sets the clocks, and makes the threads ready that have waited for this time.
     pub fn set_clocks(&mut self, clocks: Clocks) {
         (self.clocks, self.shown) = (clocks, clocks.monotonic.max(self.shown));
-        self.threads.iter_mut().for_each(|thread| thread.is_ready |= thread.deadline <= clocks.monotonic);
+        for thread in &mut self.threads {
+            thread.is_ready |= thread.deadline <= clocks.monotonic;
+            thread.held_until.take_if(|end| *end <= clocks.monotonic);
+        }
     }
 
     /// Returns when the next wait ends, or the next timer expires.
     pub fn due(&self) -> u64 {
-        let deadlines = self.threads.iter().filter(|thread| !thread.is_stopped).map(|thread| thread.deadline);
+        let deadlines = self
+            .threads
+            .iter()
+            .filter(|thread| !thread.is_stopped)
+            .map(|it| it.held_until.unwrap_or(it.deadline));
         deadlines.chain(self.timers.iter().map(Timer::due)).min().unwrap_or(NEVER)
     }
 

@@ -16,7 +16,7 @@ impl Thread {
         const WAIT: i32 = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
         let call = self.call.as_ref().filter(|_| self.waiting.is_some());
         let call = call.map(|call| (call.number(), call.arguments().map(|argument| argument as i32)));
-        self.is_ready
+        self.is_ready && self.held_until.is_none()
             || matches!(call, Some((libc::SYS_epoll_pwait, _) | (libc::SYS_futex, [_, WAIT, 0, ..])))
     }
 }

@@ -3,6 +3,7 @@
 use super::descriptors::Watched;
 use crate::disk::internal::{FileId, PendingSync};
 use crate::virtual_time::NEVER;
+use crate::virtual_time::places::Program;
 use crate::virtual_time::trace::shared_page::SharedPage;
 use crate::virtual_time::trace::system_call::SystemCall;
 use crate::virtual_time::trace::tracee::Tracee;
@@ -29,6 +30,8 @@ pub struct Process {
     pub used: u64,
     /// Its true file `stat` in `/proc`, once it has read its own. Some servers do that many times a second.
     pub stat: Option<File>,
+    /// Its code, if its places are watched.
+    pub program: Option<Program>,
 }
 
 #[derive(Debug)]
@@ -42,6 +45,8 @@ pub struct Thread {
     pub priority: u64,
     /// Whether a fault holds it before its call.
     pub is_paused: bool,
+    /// When it goes on, if it is held at a place.
+    pub held_until: Option<u64>,
     /// Whether a signal has stopped its process.
     pub is_stopped: bool,
     /// Whether it runs before all others, once.
@@ -115,6 +120,8 @@ pub enum Waiting {
     },
     /// The fault at a crash point.
     CrashPoint,
+    /// The fault at a line of a log. The call then begins as if it were new.
+    Printing,
     /// The world's answer to a request, with the result of the call once that is there.
     Answer(Option<i64>),
 }
@@ -153,6 +160,7 @@ impl Thread {
             is_ready: true,
             priority,
             is_paused: false,
+            held_until: None,
             is_stopped: false,
             is_urgent: false,
             deadline: NEVER,
@@ -173,7 +181,7 @@ impl Thread {
     }
 
     pub fn can_run(&self) -> bool {
-        self.is_ready && !self.is_stopped
+        self.is_ready && !self.is_stopped && self.held_until.is_none()
     }
 
     /// Returns the descriptors that can make it ready.

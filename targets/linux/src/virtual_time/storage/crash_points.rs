@@ -76,7 +76,7 @@ impl CrashPoints {
 }
 
 /// Returns whether a path, or its last part, matches a pattern of the shell. `*` also matches slashes.
-fn matches_pattern(pattern: &str, path: &str) -> bool {
+pub fn matches_pattern(pattern: &str, path: &str) -> bool {
     let matches = |text: &str| {
         let (Ok(pattern), Ok(text)) = (CString::new(pattern), CString::new(text)) else { return false };
         // SAFETY: both texts end with a null.

@@ -4,5 +4,5 @@ mod appearances;
 mod crash_points;
 mod files;
 
-pub use crash_points::CrashPoints;
+pub use crash_points::{CrashPoints, matches_pattern};
 pub use files::Files;

@@ -80,8 +80,8 @@ fn each_handled_call_behaves_as_that_of_the_kernel() {
     });
 
     let handled = ROWS.iter().filter(|row| matches!(row.policy, Policy::Handled(_))).map(|row| row.name);
-    // Linux has no counterpart of the controller's requests.
-    assert_eq!(Vec::from_iter(handled.filter(|name| !reached.contains(name))), ["tuxcall"]);
+    // Linux has no counterpart of the controller's requests, nor of the reports of interpreters.
+    assert_eq!(Vec::from_iter(handled.filter(|name| !reached.contains(name))), ["tuxcall", "security"]);
 }
 
 #[test]

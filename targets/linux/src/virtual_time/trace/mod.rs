@@ -15,5 +15,6 @@ pub mod streams;
 pub mod system_call;
 pub mod tracee;
 pub mod tracer;
+pub mod traps;
 pub mod vdso;
 pub mod view;

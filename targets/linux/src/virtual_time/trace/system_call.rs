@@ -45,6 +45,11 @@ impl SystemCall {
         self.registers.rip
     }
 
+    /// Returns the stack pointer and the base pointer.
+    pub fn stack(&self) -> (u64, u64) {
+        (self.registers.rsp, self.registers.rbp)
+    }
+
     /// Returns the registers with other values for the first arguments.
     fn with(&self, first: &[u64]) -> Registers {
         let mut all = self.arguments();

@@ -5,6 +5,8 @@
 mod rehearsal;
 
 use super::calls::{Machine, Shared};
+use super::place_data::Survey;
+use super::places::{self, Places};
 use super::profile::Profile;
 use super::schedule::order::Delays;
 use super::setups::record::Record;
@@ -57,6 +59,8 @@ pub struct World {
     starts: u32,
     /// Until when threads of nodes are delayed harshly.
     harsh_until: u64,
+    /// The thread of the controller that waits for hits at places.
+    awaiting_hits: Option<Tracee>,
     inexact: Option<String>,
     /// The differences from Linux that programs have met, each with their machines.
     differences: BTreeMap<String, BTreeSet<String>>,
@@ -103,9 +107,14 @@ impl World {
     ///
     /// # Errors
     /// If this machine does not allow it: why.
-    pub fn start(layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
+    pub fn start(mut layout: Layout, command: Vec<OsString>, rng: Rng) -> Result<World, String> {
         allow_all_descriptors();
+        if layout.watch.is_some() {
+            places::install_hooks(&mut layout)
+                .map_err(|error| format!("cannot write the hook for Python: {error}"))?;
+        }
         let mut world = World::new(layout, CONTROLLER, Supervisor::new()?, rng)?;
+        world.shared.borrow_mut().places = Places::new(world.layout.watch.clone());
         world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
         Ok(world)
     }
@@ -122,6 +131,7 @@ impl World {
             rng,
             starts: 0,
             harsh_until: 0,
+            awaiting_hits: None,
             inexact: None,
             differences: BTreeMap::new(),
             supervisor,
@@ -147,6 +157,11 @@ impl World {
     pub fn differences(&self) -> Vec<String> {
         let list = |names: &BTreeSet<String>| Vec::from_iter(names.iter().cloned()).join(", ");
         self.differences.iter().map(|(what, names)| format!("on {}, {what}", list(names))).collect()
+    }
+
+    /// Returns the places that the nodes have reached.
+    pub fn survey(&self) -> Survey {
+        self.shared.borrow().places.survey()
     }
 
     /// Sends a signal to the first process of the controller.
@@ -177,7 +192,9 @@ impl World {
             if arrival <= due {
                 self.shared.borrow_mut().network.deliver();
             } else {
+                self.shared.borrow_mut().places.set_time(self.now);
                 self.run(host, output).map_err(|why| format!("{}: {why}", self.hosts[&host].name))?;
+                self.report_hits();
             }
             let woken = std::mem::take(&mut self.shared.borrow_mut().network.woken);
             woken.into_iter().for_each(|host| _ = self.wake(host));
@@ -187,6 +204,13 @@ impl World {
             }
         }
         Ok(None)
+    }
+
+    fn report_hits(&mut self) {
+        if let Some(waiter) = self.awaiting_hits.take_if(|_| !self.shared.borrow().places.hits.is_empty()) {
+            let hits = std::mem::take(&mut self.shared.borrow_mut().places.hits);
+            self.answer(CONTROLLER, waiter, &Ok(Answer::PlaceHits(hits)));
+        }
     }
 
     /// Returns a machine, and lets its program look at what changes.
@@ -346,6 +370,10 @@ impl World {
                 let state = self.hosts.entry(host).or_default();
                 state.waiter = state.exit.is_none().then_some(thread);
                 return Ok(state.exit.map(Answer::Exited));
+            }
+            Request::AwaitHits => {
+                self.awaiting_hits = Some(thread);
+                return Ok(None);
             }
             Request::Signal(host, signal) => {
                 self.send_signal(host, signal);

@@ -120,8 +120,13 @@ impl World {
     ) -> io::Result<Rehearsal> {
         let run = self.layout.run.join("rehearsal");
         let directory = run.join(setup.node_directory.strip_prefix(RUN).map_err(io::Error::other)?);
-        let layout =
-            Layout { run, directory: Some(setup.directory.clone()), processors: 1, ..self.layout.clone() };
+        let layout = Layout {
+            run,
+            directory: Some(setup.directory.clone()),
+            processors: 1,
+            watch: None,
+            ..self.layout.clone()
+        };
 
         // The times of files come from a clock that lags by some milliseconds.
         let begun = SystemTime::UNIX_EPOCH

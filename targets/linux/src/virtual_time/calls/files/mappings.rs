@@ -21,6 +21,7 @@ pub fn mmap(
 
     if !is_shared {
         instructions::prepare(call.tracee, address..address + length, offset, &descriptor.file);
+        call.scheduler.process(call.thread.leader).program.iter_mut().for_each(|it| it.has_new_code = true);
     } else if let Some((_, disk)) = call.shared.files.disk_of(descriptor.id) {
         if access & libc::PROT_WRITE == 0 {
             call.machine.protected.insert((address, descriptor.id), address + length);

@@ -1,0 +1,51 @@
+//! What `tribunal search` adds to a sweep: its defaults, its corpus, and the report on places.
+
+use super::terminal;
+use crate::explore::search::coverage::{self, Coverage};
+use crate::explore::search::{Ledger, Record, corpus};
+use crate::explore::sweep::directory;
+use crate::explore::sweep::results::{self, TestLine};
+use crate::store::files;
+use cluster::HarnessError;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+pub const TIME_BUDGET: Duration = Duration::from_secs(10 * 60);
+
+/// The directory of a corpus.
+pub struct Corpus(PathBuf);
+
+impl Corpus {
+    pub fn at(given: Option<&Path>, store: &Path) -> Corpus {
+        Corpus(given.map_or_else(|| store.join(corpus::DIRECTORY), Path::to_owned))
+    }
+
+    /// Returns its records, and warns of damaged files.
+    pub fn read(&self) -> Result<Vec<Record>, HarnessError> {
+        corpus::read(&self.0, terminal::warn)
+    }
+
+    /// Adds what the search in this directory has learned so far.
+    pub fn add(&self, search: &Path) -> Result<(), HarnessError> {
+        let Some(name) = directory::read_plan(search)?.search else { return Ok(()) };
+        let results = results::read(search)?;
+        let name = name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+        corpus::write(&self.0, &name, &Vec::from_iter(results.iter().flat_map(|line| &line.learned)))
+    }
+
+    /// Adds these searches, prints what was reached in the systems of their results, and writes that as a page.
+    pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<(), HarnessError> {
+        searches.iter().try_for_each(|search| self.add(search))?;
+        let ledger = Ledger::of(&corpus::read(&self.0, |_| {})?);
+        let systems = BTreeSet::from_iter(results.iter().map(|line| &line.subject.system));
+        let systems = Vec::from_iter(systems.into_iter().map(|system| Coverage::of(&ledger, system)));
+        systems.iter().for_each(|coverage| terminal::print(&coverage.text()));
+
+        let page = searches[0].join(coverage::PAGE);
+        files::replace(&searches[0], coverage::PAGE, coverage::page(&systems))
+            .map_err(|error| HarnessError::new(format!("write {}", page.display()), error))?;
+        terminal::print(&format!("\npage:       {}\ncorpus:     {}\n", page.display(), self.0.display()));
+        Ok(())
+    }
+}

@@ -1,0 +1,154 @@
+//! What a search can do at a place, and the strike for each action within what a system promises.
+
+use history::Rng;
+use history::internal::{HOLD, Kind, PLACES_OF_ROLES, PlaceTrigger};
+use nemesis::Selector;
+use nemesis::internal::{Intent, Strike, describe};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The lengths of holds, in milliseconds. A cluster that tolerates no pause gets only what any busy machine does to a thread.
+const HOLDS: [u64; 5] = [20, 150, 150, 400, 400];
+const SHORT_HOLDS: [u64; 2] = [10, 50];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Action {
+    Hold,
+    /// A kill or a power cut while the thread is held, or soon after it has gone on.
+    StopDuringHold,
+    StopAfterHold,
+    Kill,
+    PowerCut,
+    Isolate,
+    Pause,
+    /// The call fails.
+    Fail,
+    /// A fault of the definition comes while the thread is held.
+    Administer,
+}
+
+/// What a system tolerates in one run.
+#[derive(Debug, Default)]
+pub struct Promise {
+    faults: Vec<Intent>,
+    pub nodes: u16,
+    /// The length of the main phase.
+    pub milliseconds: u64,
+}
+
+impl Action {
+    pub const ALL: [Action; 9] = {
+        use Action::*;
+        [Hold, StopDuringHold, StopAfterHold, Kill, PowerCut, Isolate, Pause, Fail, Administer]
+    };
+
+    /// Returns the actions that make sense at a place. Other machines and disks see only calls, so a fault at once needs no other place.
+    pub fn at(place: &str) -> &'static [Action] {
+        use Action::*;
+        match place.split(':').next().unwrap_or_default() {
+            "function" | "line" => &[Hold, StopDuringHold, StopAfterHold],
+            "write" | "sync" => {
+                &[Hold, StopDuringHold, StopAfterHold, Kill, PowerCut, Isolate, Administer, Fail]
+            }
+            role if PLACES_OF_ROLES.contains(&role) => &[Kill, PowerCut, Isolate, Pause],
+            _ => &[Hold, StopDuringHold, StopAfterHold, Kill, PowerCut, Isolate, Administer],
+        }
+    }
+}
+
+impl Promise {
+    pub fn new(mut faults: Vec<Intent>, nodes: u16, milliseconds: u64) -> Promise {
+        // A node that is stopped gracefully leaves the place first.
+        faults.retain(|fault| fault.variant_name() != "terminate");
+        Promise { faults, nodes, milliseconds }
+    }
+
+    /// Returns the faults that an action may inject.
+    fn faults_of(&self, action: Action) -> Vec<&Intent> {
+        let kinds: &[&str] = match action {
+            Action::Hold | Action::Pause => &["pause", HOLD],
+            Action::StopDuringHold | Action::StopAfterHold => &["kill", "crash"],
+            Action::Kill => &["kill"],
+            Action::PowerCut => &["crash"],
+            Action::Isolate => &["partition"],
+            Action::Fail => &["disk"],
+            Action::Administer => &["own"],
+        };
+        self.faults.iter().filter(|fault| kinds.contains(&fault.description.name)).collect()
+    }
+
+    pub fn allows(&self, action: Action) -> bool {
+        action == Action::Hold || !self.faults_of(action).is_empty()
+    }
+
+    /// Returns the lengths of the holds that these nodes tolerate.
+    fn holds(&self, of: Option<&Selector>) -> &'static [u64] {
+        let covers =
+            |pause: &&Intent| matches!(pause.of, None | Some(Selector::All)) || pause.of.as_ref() == of;
+        if self.nodes == 1 || self.faults_of(Action::Pause).iter().any(covers) {
+            &HOLDS
+        } else {
+            &SHORT_HOLDS
+        }
+    }
+
+    /// Returns whether a strike of an earlier search is within it. The definition may have changed, and a corpus may be from anywhere.
+    pub fn covers(&self, strike: &Strike) -> bool {
+        let (intent, held) = (&strike.fault.intent, strike.at.held.map(|it| it.as_millis() as u64));
+        let is_it = |fault: &Intent| {
+            let is_open = fault.variant.is_none() && fault.parameters.is_empty();
+            fault.kind == intent.kind
+                && (fault.of.is_none() || fault.of == intent.of)
+                && (is_open || fault == intent)
+        };
+        let is_possible =
+            intent.check_nodes(self.nodes).is_ok() && (strike.is_hold() || self.faults.iter().any(is_it));
+        is_possible && held <= self.holds(intent.of.as_ref()).last().copied()
+    }
+
+    /// Draws the strike for an action from a millisecond on. The next fault is about `gap` milliseconds later.
+    pub fn strike(
+        &self,
+        (place, action): (&str, Action),
+        from: u64,
+        gap: u64,
+        rng: &mut Rng,
+    ) -> Option<Strike> {
+        let mut intent = match action {
+            Action::Hold => Intent::new(describe(&Kind::built_in(HOLD))),
+            _ => (*rng.pick(&self.faults_of(action))?).clone(),
+        };
+        if intent.variant.is_none() && intent.parameters.is_empty() {
+            intent = intent.variant(match action {
+                Action::Isolate => "isolate",
+                Action::Fail if place.starts_with("sync") => "sync-errors",
+                Action::Fail => "write-errors",
+                _ => "",
+            });
+        }
+        // The other replicas would repair what one has lost.
+        let is_stop = ["kill", "crash"].contains(&intent.description.name);
+        if is_stop && intent.of.is_none() && self.nodes > 1 && rng.below(8) == 0 {
+            intent = intent.of(Selector::All);
+        }
+
+        let hold = *rng.pick(self.holds(intent.of.as_ref()))?;
+        let (held, after) = match action {
+            Action::Hold | Action::Administer => (Some(hold), None),
+            Action::StopDuringHold => (Some(hold), Some(hold * 9 / 10)),
+            Action::StopAfterHold => (Some(hold), Some(hold + rng.pick(&[2, 10, 50, 150, 350])?)),
+            _ => (None, None),
+        };
+        let [held, after] = [held, after].map(|time| time.map(Duration::from_millis));
+        let at = PlaceTrigger { held, after, ..PlaceTrigger::named(place)? };
+
+        // A node mostly comes back at once, which leaves time for more strikes, and sometimes when it has fallen behind.
+        let lasting =
+            if is_stop && rng.below(4) > 0 { rng.between(1, 100) } else { rng.between(gap / 4, 2 * gap) };
+        Some(
+            Strike { from: Duration::from_millis(from), fault: intent.into(), at }
+                .lasting(Duration::from_millis(lasting)),
+        )
+    }
+}

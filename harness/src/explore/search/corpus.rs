@@ -1,0 +1,87 @@
+//! A corpus: a directory with one file of records for each search. Corpora are joined by putting their files together.
+
+use super::Record;
+use crate::store::files;
+use cluster::HarnessError;
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// Its name in the store, unless the user chooses a place.
+pub const DIRECTORY: &str = "corpus";
+const ENDING: &str = ".corpus.jsonl";
+const VERSION: u32 = 1;
+
+/// The first line of a file.
+#[derive(Serialize, Deserialize)]
+struct Header {
+    tribunal_corpus: u32,
+    #[serde(default)]
+    records: usize,
+}
+
+/// Reads all records, the oldest first. A damaged file is left out with a warning: a cache must not end a nightly job.
+///
+/// # Errors
+/// If the directory exists and cannot be listed.
+pub fn read(corpus: &Path, warn: impl Fn(&str)) -> Result<Vec<Record>, HarnessError> {
+    let mut names = match files::list(corpus, "") {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        listed => listed.map_err(|error| {
+            HarnessError::new(format!("read the corpus {}", corpus.display()), error)
+                .advise("Name a directory with --corpus.")
+        })?,
+    };
+    names.retain(|name| name.to_string_lossy().ends_with(ENDING));
+    names.sort();
+
+    let mut records = Vec::new();
+    for name in names {
+        match files::read_text(corpus, &name).map_err(|error| error.to_string()).and_then(|text| parse(&text))
+        {
+            Ok(more) => records.extend(more),
+            Err(why) => warn(&format!(
+                "{} is left out of the corpus: {why}; the search learns its part again, and the file can be deleted",
+                corpus.join(name).display()
+            )),
+        }
+    }
+    Ok(records)
+}
+
+pub(super) fn parse(text: &str) -> Result<Vec<Record>, String> {
+    let mut lines =
+        text.trim_start_matches('\u{feff}').lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let header = lines
+        .next()
+        .and_then(|(line, _)| serde_json::from_str::<Header>(line).ok())
+        .ok_or("it has no header")?;
+    if header.tribunal_corpus != VERSION {
+        return Err(format!("it has the format {}, of a later release", header.tribunal_corpus));
+    }
+
+    let records = lines
+        .map(|(line, number)| serde_json::from_str(line).map_err(|_| format!("line {number} is damaged")));
+    let records: Vec<Record> = records.collect::<Result<_, _>>()?;
+    match records.len() {
+        count if count == header.records => Ok(records),
+        count => Err(format!("it has {count} of {} records", header.records)),
+    }
+}
+
+/// Writes the records of the search with this name, in place of those that it has written before.
+///
+/// # Errors
+/// If they cannot be written.
+pub fn write(corpus: &Path, search: &str, records: &[&Record]) -> Result<(), HarnessError> {
+    let written = || {
+        let mut text =
+            serde_json::to_string(&Header { tribunal_corpus: VERSION, records: records.len() })? + "\n";
+        for record in records {
+            text += &(serde_json::to_string(record)? + "\n");
+        }
+        files::create_directory(corpus, "")?;
+        files::replace(corpus, [search, ENDING].concat(), text)
+    };
+    written().map_err(|error| HarnessError::new(format!("write the corpus {}", corpus.display()), error))
+}

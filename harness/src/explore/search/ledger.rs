@@ -1,0 +1,169 @@
+//! The sum of all records: the places of each system, a run that reaches each, and how often each action was tried there.
+
+use super::actions::Action;
+use super::aim::Aim;
+use super::record::{Record, Run};
+use crate::run::places::Explored;
+use linux::virtual_time::internal::{Catalogued, Visit};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A place that a run reaches within so many milliseconds is taken to recur all the time.
+const STEADY_WITHIN: u64 = 500;
+
+#[derive(Debug, Default)]
+pub struct Ledger {
+    pub(super) systems: BTreeMap<String, System>,
+    pub(super) scopes: BTreeMap<String, Scope>,
+    /// The highest seed of all runs.
+    pub last_seed: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct System {
+    /// The own functions of each file.
+    pub files: BTreeMap<String, BTreeMap<String, Catalogued>>,
+    /// The functions that are new or changed since an earlier build.
+    pub changed: BTreeSet<String>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Scope {
+    pub system: String,
+    pub places: BTreeMap<String, Place>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Place {
+    pub is_own: bool,
+    /// The run that has reached it soonest, and the millisecond; `None` if no main phase is known to reach it.
+    pub witness: Option<(Arc<Run>, u64)>,
+    pub tries: [u32; Action::ALL.len()],
+}
+
+impl Place {
+    pub fn is_steady(&self) -> bool {
+        self.witness.as_ref().is_some_and(|(_, time)| *time < STEADY_WITHIN)
+    }
+
+    /// Returns whether a visit is worth a record. One that is only a little sooner is not.
+    fn gains_by(&self, visit: &Visit) -> bool {
+        let is_sooner = |time: u64| self.witness.as_ref().is_none_or(|(_, known)| time < known / 2);
+        !self.is_steady() && visit.first.is_some_and(|(time, _)| is_sooner(time))
+    }
+}
+
+/// Returns the names of the functions that are part of the name of a place.
+pub(super) fn functions_in(place: &str) -> impl Iterator<Item = &str> {
+    place.split_once(':').unwrap_or_default().1.split(['/', '+'])
+}
+
+impl Ledger {
+    pub fn of<'r>(records: impl IntoIterator<Item = &'r Record>) -> Ledger {
+        let mut ledger = Ledger::default();
+        records.into_iter().for_each(|record| ledger.add(record));
+        ledger
+    }
+
+    pub fn add(&mut self, record: &Record) {
+        match record {
+            Record::Functions { system, file, changes } => self.change_functions(system, file, changes),
+            Record::Reached { system, scope, run, places } => {
+                let (scope, run) = (self.scope(scope), Arc::new(run.clone()));
+                system.clone_into(&mut scope.system);
+                for (name, visit) in places {
+                    let place = scope.places.entry(name.clone()).or_default();
+                    place.is_own = visit.is_own;
+                    if place.gains_by(visit) {
+                        place.witness = visit.first.map(|(time, _)| (Arc::clone(&run), time));
+                    }
+                }
+            }
+            Record::Tried { scope, seed, pairs, missed } => {
+                self.last_seed = self.last_seed.max(*seed);
+                let places = &mut self.scope(scope).places;
+                pairs.iter().for_each(|(name, action)| {
+                    places.entry(name.clone()).or_default().tries[*action as usize] += 1
+                });
+                // Another build takes another course. The next run that reaches the place becomes its witness.
+                missed
+                    .iter()
+                    .for_each(|name| places.get_mut(name).into_iter().for_each(|it| it.witness = None));
+            }
+        }
+    }
+
+    fn scope(&mut self, name: &str) -> &mut Scope {
+        self.scopes.entry(name.to_owned()).or_default()
+    }
+
+    /// Forgets what was tried in the functions that have changed. Several shards report the same change.
+    fn change_functions(&mut self, name: &str, file: &str, changes: &BTreeMap<String, Option<Catalogued>>) {
+        let system = self.systems.entry(name.to_owned()).or_default();
+        let is_new_build = system.files.contains_key(file);
+        let functions = system.files.entry(file.to_owned()).or_default();
+
+        let mut changed = BTreeSet::new();
+        for (function, now) in changes {
+            let before = match now {
+                Some(now) => functions.insert(function.clone(), now.clone()),
+                None => functions.remove(function),
+            };
+            changed.extend((is_new_build && before != *now).then(|| function.clone()));
+        }
+        for scope in self.scopes.values_mut().filter(|scope| scope.system == name && !changed.is_empty()) {
+            let is_gone = |function: &str| changed.contains(function) && !functions.contains_key(function);
+            scope.places.retain(|place, _| !functions_in(place).any(is_gone));
+            let affected = scope
+                .places
+                .iter_mut()
+                .filter(|(place, _)| functions_in(place).any(|it| changed.contains(it)));
+            affected.for_each(|(_, place)| place.tries = Default::default());
+        }
+        system.changed.extend(changed);
+    }
+
+    /// Returns the records of a run.
+    pub(super) fn news(&self, system: &str, scope: &str, aim: &Aim, explored: Explored) -> Vec<Record> {
+        let Explored { survey, hits } = explored;
+        let (known, mut records) = (self.scopes.get(scope), Vec::new());
+
+        for (file, functions) in survey.functions {
+            let before =
+                self.systems.get(system).and_then(|it| it.files.get(&file)).cloned().unwrap_or_default();
+            let gone =
+                before.keys().filter(|name| !functions.contains_key(*name)).map(|name| (name.clone(), None));
+            let new = functions.iter().filter(|(name, now)| before.get(*name) != Some(now));
+            let changes =
+                BTreeMap::from_iter(gone.chain(new.map(|(name, now)| (name.clone(), Some(now.clone())))));
+            records.extend((!changes.is_empty()).then(|| Record::Functions {
+                system: system.to_owned(),
+                file,
+                changes,
+            }));
+        }
+
+        let mut places = survey.places;
+        places.retain(|name, visit| {
+            known.and_then(|it| it.places.get(name)).is_none_or(|it| it.gains_by(visit))
+        });
+        let strikes = Vec::from_iter(aim.strikes.iter().filter(|strike| hits.contains(strike)).cloned());
+        let pairs = aim
+            .pairs
+            .iter()
+            .filter(|(strike, ..)| hits.contains(strike))
+            .map(|(_, place, it)| (place.clone(), *it));
+        let (scope, pairs) = (scope.to_owned(), Vec::from_iter(pairs));
+
+        let missed = aim.target.clone().filter(|target| pairs.iter().all(|(place, _)| place != target));
+        records.push(Record::Tried { scope: scope.clone(), seed: aim.seed, pairs, missed });
+        let run = Run { seed: aim.seed, strikes };
+        records.extend((!places.is_empty()).then(|| Record::Reached {
+            system: system.to_owned(),
+            scope,
+            run,
+            places,
+        }));
+        records
+    }
+}

@@ -1,0 +1,107 @@
+//! Guides a sweep: gives its runs strikes at the places that were tried least, and remembers where they have been.
+//!
+//! Each run leaves [`Record`]s. The [`Ledger`] is their sum, and a corpus keeps them for later searches.
+
+mod actions;
+mod aim;
+pub mod corpus;
+pub mod coverage;
+mod ledger;
+mod record;
+
+pub use actions::Promise;
+pub use aim::Aim;
+pub use ledger::Ledger;
+pub use record::Record;
+
+use crate::run::places::Explored;
+use crate::spec::faults::strikes::NONE;
+use history::Rng;
+use linux::virtual_time::internal::Depth;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One of so many runs has no strikes, in case the guidance is wrong.
+const RUNS_PER_BLIND: u64 = 3;
+/// One of so many also looks at libraries, which costs more.
+const RUNS_PER_WHOLE_SURVEY: u64 = 12;
+
+/// Chooses the runs of one search on one machine.
+pub struct Guide {
+    ledger: Ledger,
+    scopes: BTreeMap<String, Progress>,
+}
+
+/// What this search has done with one combination of a system and options.
+#[derive(Default)]
+struct Progress {
+    begun: u64,
+    ended: u64,
+    seconds: f64,
+    /// Whether a run has listed the functions of today's build.
+    is_surveyed: bool,
+    anomalies: BTreeSet<String>,
+}
+
+/// Returns the name under which the ledger knows a combination.
+pub fn scope(combination: &[String]) -> String {
+    crate::spec::passwords::hide(combination).get(1..).unwrap_or_default().join(" ")
+}
+
+impl Guide {
+    pub fn new(ledger: Ledger) -> Guide {
+        Guide { ledger, scopes: BTreeMap::new() }
+    }
+
+    /// Returns the time that a scope has had, with that which its runs in progress will probably take.
+    pub fn seconds_of(&self, scope: &str) -> f64 {
+        self.scopes.get(scope).map_or(0.0, |it| (it.seconds + 1.0) * it.begun as f64 / it.ended.max(1) as f64)
+    }
+
+    /// Chooses the next run of a scope, which has this seed unless it branches from an earlier one.
+    pub fn aim(&mut self, scope: &str, seed: u64, promise_of: &dyn Fn(u64) -> Option<Promise>) -> Aim {
+        let (progress, mut rng) =
+            (self.scopes.entry(scope.to_owned()).or_default(), Rng::new(seed).split("search"));
+        progress.begun += 1;
+
+        let is_whole = !progress.is_surveyed || rng.below(RUNS_PER_WHOLE_SURVEY) == 0;
+        let mut aim = Aim {
+            seed,
+            strikes: Vec::new(),
+            pairs: Vec::new(),
+            target: None,
+            depth: if is_whole { Depth::All } else { Depth::Own },
+        };
+        if progress.is_surveyed && rng.below(RUNS_PER_BLIND) != 0 {
+            aim.add_strikes(&self.ledger, scope, promise_of, &mut rng);
+        }
+        if aim.strikes.is_empty() {
+            aim.strikes.push(NONE.to_owned());
+        }
+        aim
+    }
+
+    /// Notes an anomaly of a scope, and returns whether it is the first of its kind.
+    pub fn is_first(&mut self, scope: &str, anomaly: &str) -> bool {
+        self.scopes.entry(scope.to_owned()).or_default().anomalies.insert(anomaly.to_owned())
+    }
+
+    /// Learns from a run that has taken this time, and returns what was new.
+    pub fn learn(
+        &mut self,
+        (system, scope): (&str, &str),
+        aim: &Aim,
+        explored: Option<Explored>,
+        seconds: f64,
+    ) -> Vec<Record> {
+        let progress = self.scopes.entry(scope.to_owned()).or_default();
+        (progress.ended, progress.seconds) = (progress.ended + 1, progress.seconds + seconds);
+        progress.is_surveyed |= explored.as_ref().is_some_and(|it| !it.survey.places.is_empty());
+
+        let records = explored.map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored));
+        records.iter().for_each(|record| self.ledger.add(record));
+        records
+    }
+}
+
+#[cfg(test)]
+mod tests;

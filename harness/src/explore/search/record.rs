@@ -1,0 +1,31 @@
+//! What a run adds to the knowledge of a search. These are the lines of a corpus.
+
+use super::actions::Action;
+use linux::virtual_time::internal::{Catalogued, Visit};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Record {
+    /// The own functions of a file differ from those before: these are new or changed, and those without a value are gone.
+    Functions { system: String, file: String, changes: BTreeMap<String, Option<Catalogued>> },
+    /// A run has reached these places first, or sooner than those before.
+    Reached { system: String, scope: String, run: Run, places: BTreeMap<String, Visit> },
+    /// A run with this seed has struck at these pairs, and has not met the place for which it was repeated.
+    Tried {
+        scope: String,
+        seed: u64,
+        pairs: Vec<(String, Action)>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        missed: Option<String>,
+    },
+}
+
+/// What repeats a run of a scope.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Run {
+    pub seed: u64,
+    /// Its strikes that have hit.
+    pub strikes: Vec<String>,
+}

@@ -1,0 +1,71 @@
+//! Finds the strike that has caused an anomaly.
+//!
+//! A run without its later strikes is the same until the first of them, so a bisection finds the one that decides. Only then are its
+//! operations written down, which changes the order of threads.
+
+use super::Search;
+use super::candidate::Candidate;
+use crate::run::{Executor, Test};
+use crate::spec::faults::strikes::{self, NONE};
+use history::{History, Phase, Time};
+use std::fs;
+use std::time::Duration;
+
+/// How long the operations go on before and after a strike, in the parts that are tried first.
+const MARGINS: [Duration; 2] = [Duration::from_millis(700), Duration::from_secs(3)];
+
+impl Search {
+    /// Repeats a test with ever fewer of the strikes that have hit, in their order. The last run with the anomaly becomes the best.
+    pub(super) fn bisect_strikes(&mut self, test: &Test, hits: &[String]) {
+        let (mut low, mut high) = (0, hits.len() + 1);
+        while low < high && !self.is_over() {
+            let count = (low + high) / 2;
+            self.runs += 1;
+            (self.status)(&format!("run {}: trying the first {count} of {} strikes", self.runs, hits.len()));
+
+            let kept = if count == 0 { vec![NONE.to_owned()] } else { hits[..count].to_vec() };
+            let Ok(run) = Executor::new(&self.stop).execute(test.clone().with(|spec| spec.strikes = kept))
+            else {
+                return;
+            };
+            let superseded = match self.wanted.find(&run.analysis.reports, &run.history, self.best.clients) {
+                None => {
+                    low = count + 1;
+                    Some(run)
+                }
+                Some(_) => {
+                    high = count;
+                    self.begin_with(&run.file, test.spec.time_limit, &run.history, &run.analysis.reports);
+                    self.last_reproduction.replace(run)
+                }
+            };
+            superseded.into_iter().for_each(|run| drop(fs::remove_dir_all(run.run_directory.path)));
+        }
+    }
+}
+
+/// Returns parts of a run around its last strike before the time `end`, the smallest first.
+pub fn around_last(whole: &Candidate, history: &History, end: Option<Time>) -> Vec<Candidate> {
+    let begin = history.began(Phase::Main).unwrap_or(Time::ZERO);
+    let hits = strikes::of_hits(history).map(|(time, ..)| time.since(begin)).zip(&whole.strikes);
+    let Some((hit, last)) = hits.filter(|(time, _)| end.is_none_or(|end| Time::ZERO + *time <= end)).last()
+    else {
+        return vec![whole.clone()];
+    };
+
+    let (alone, delay) =
+        (Candidate { strikes: vec![last.clone()], ..whole.clone() }, last.at.after.max(last.at.held));
+    let without_faults = Candidate { faults: Vec::new(), ..alone.clone() };
+    let window = |margin: Duration| {
+        let mut part = without_faults.clone();
+        let (from, to) = (hit.saturating_sub(margin), hit + delay.unwrap_or_default() + margin);
+        part.operations.main.retain(|call| (Time::ZERO + from..Time::ZERO + to).contains(&call.time));
+        (part.strikes[0].from, part.time) = (last.from.max(from), to);
+        part.move_earlier(Time::ZERO, from)
+    };
+
+    let mut parts = Vec::from(MARGINS.map(window));
+    parts.extend([without_faults, alone, whole.clone()]);
+    parts.dedup();
+    parts
+}

@@ -1,0 +1,79 @@
+//! The tests of a search, which is a sweep with a guide. That adds strikes to each test, and may give it the seed of an earlier one.
+
+use super::results::{self, TestLine};
+use super::{Shared, Sweep, one_test, result_line};
+use crate::explore::Listener;
+use crate::explore::search::{self, Guide, Ledger, Promise, Record};
+use crate::run::Test;
+use crate::spec::faults::strikes::NONE;
+use crate::spec::{TestSpec, passwords};
+use cluster::HarnessError;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+/// The guide of a search, and the records with which it has begun.
+pub struct Guidance {
+    pub(super) records: Vec<Record>,
+    guide: Mutex<Guide>,
+}
+
+impl Guidance {
+    pub fn new(records: Vec<Record>) -> Guidance {
+        Guidance { guide: Mutex::new(Guide::new(Ledger::of(&records))), records }
+    }
+
+    fn guide(&self) -> MutexGuard<'_, Guide> {
+        self.guide.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Leaves out the next tests up to one of the combination that has had the least time, among this number of them.
+    pub(super) fn balance(&self, state: &mut Shared, combinations: usize, max_anomalies: u32) {
+        let (guide, next) = (self.guide(), state.left.iter().take(combinations).enumerate());
+        let wanted = next.filter(|(_, (_, test))| state.is_wanted(&passwords::hide(test), max_anomalies));
+        let times =
+            wanted.map(|(at, (_, test))| (at, guide.seconds_of(&search::scope(results::combination(test)))));
+        let skipped = times.min_by(|one, other| one.1.total_cmp(&other.1)).map_or(0, |(at, _)| at);
+        state.left.drain(..skipped);
+    }
+
+    pub(super) fn test(
+        &self,
+        test: &[String],
+        spec: TestSpec,
+        stop: &AtomicBool,
+        listener: &dyn Listener,
+    ) -> Result<TestLine, HarnessError> {
+        let (begun, scope) = (Instant::now(), search::scope(results::combination(test)));
+        let spec = TestSpec { strikes: vec![NONE.to_owned()], ..spec };
+        let promise_of = |seed| {
+            let (faults, drawn) =
+                Test::from(spec.clone().with_files_read().ok()?).seed(seed).promised().ok()?;
+            Some(Promise::new(faults, drawn.nodes?, drawn.time_limit.as_millis() as u64))
+        };
+        let aim = self.guide().aim(&scope, spec.seed.unwrap_or_default(), &promise_of);
+
+        let spec =
+            TestSpec { seed: Some(aim.seed), strikes: aim.strikes.clone(), survey: Some(aim.depth), ..spec };
+        let is_known = |anomaly: &str| spec.bug.is_some() && !self.guide().is_first(&scope, anomaly);
+        let mut ended = one_test::complete(&spec, one_test::preview(&spec, stop), is_known, stop, listener)?;
+
+        // A strike that has not hit has changed nothing, so the command does without it.
+        let (explored, mut strikes) = (ended.explored.take(), aim.strikes.clone());
+        strikes.retain(|strike| explored.as_ref().is_none_or(|it| it.hits.contains(strike)));
+        strikes.extend(strikes.is_empty().then(|| NONE.to_owned()));
+
+        let learned =
+            self.guide().learn((&spec.system, &scope), &aim, explored, begun.elapsed().as_secs_f64());
+        let line = result_line(test, spec, ended, begun.elapsed());
+        Ok(TestLine { strikes: if line.verdict == "valid" { Vec::new() } else { strikes }, learned, ..line })
+    }
+}
+
+impl Sweep {
+    /// Makes it a search that begins with these records, if there are any.
+    #[must_use]
+    pub fn guided(self, records: Option<Vec<Record>>) -> Sweep {
+        Sweep { guidance: records.map(Guidance::new), ..self }
+    }
+}

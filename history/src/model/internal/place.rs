@@ -1,0 +1,56 @@
+//! Places in the programs of nodes, at which faults can strike.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+/// The trigger for a place that the seed chooses among those that a program passes.
+pub const ANY_PLACE: &str = "held";
+/// The kind of the fault that holds a thread. A history has one for each strike in a server, with the parameter [`STRIKE`].
+pub const HOLD: &str = "hold";
+/// The parameter with the strike that repeats it.
+pub const STRIKE: &str = "strike";
+/// What stands for the beginning of a sync among the kinds of messages of a simulated protocol.
+pub const SYNC_BEGINS: &str = "disk-sync";
+
+/// The kinds of places in servers.
+pub const PLACES_IN_CODE: [&str; 8] =
+    ["function", "line", "write", "sync", "rename", "send", "log", "assertion"];
+/// Those of simulated protocols: the roles in which a node receives a kind of message.
+pub const PLACES_OF_ROLES: [&str; 2] = ["leader", "follower"];
+
+/// A place for which a fault waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PlaceTrigger {
+    /// [`ANY_PLACE`], or a kind, a colon and a name.
+    pub place: &'static str,
+    /// Which visit is meant, from 1 on.
+    pub nth: Option<u16>,
+    /// How long the thread is held there.
+    pub held: Option<Duration>,
+    /// How long after the visit the fault comes.
+    pub after: Option<Duration>,
+}
+
+impl PlaceTrigger {
+    /// Returns the trigger of a place, if the text is one.
+    pub fn named(text: &str) -> Option<PlaceTrigger> {
+        // Triggers are copied everywhere, and a process meets few different ones.
+        static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+
+        let is_kind = |kind| PLACES_IN_CODE.contains(&kind) || PLACES_OF_ROLES.contains(&kind);
+        let is_place = text == ANY_PLACE
+            || text.split_once(':').is_some_and(|(kind, name)| is_kind(kind) && !name.is_empty());
+        is_place.then(|| {
+            let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+            let place = names.get(text).copied().unwrap_or_else(|| text.to_owned().leak());
+            names.insert(place);
+            PlaceTrigger { place, nth: None, held: None, after: None }
+        })
+    }
+
+    /// Returns the role and the kind of messages, if it is a place of a simulated protocol.
+    pub fn of_role(&self) -> Option<(&'static str, &'static str)> {
+        self.place.split_once(':').filter(|(kind, _)| PLACES_OF_ROLES.contains(kind))
+    }
+}

@@ -1,0 +1,128 @@
+//! Strikes: faults that wait for a place in a program, come once, and end by themselves.
+
+use crate::notation::Registry;
+use crate::request::Request;
+use crate::{DurationRange, Selector};
+use history::internal::{ANY_PLACE, HOLD, PlaceTrigger, Trigger};
+use history::{NodeId, Rng};
+use std::time::Duration;
+
+/// From a preemption to several periods of a timer, in milliseconds.
+const HOLDS: [u64; 4] = [20, 150, 150, 400];
+/// How long a fault lasts if its strike does not say.
+const USUAL_DURATION: Duration = Duration::from_secs(1);
+
+/// A fault that waits for a place from some time on. It is written as `2.5s:kill:held=150ms@function:flush`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Strike {
+    /// That time, since the beginning of the main phase.
+    pub from: Duration,
+    /// The fault. Its own trigger is ignored.
+    pub fault: Request,
+    /// The place.
+    pub at: PlaceTrigger,
+}
+
+impl Strike {
+    /// Creates a strike. A hold, and a fault at any place, get the times that they leave open from `rng`.
+    pub fn new(from: Duration, fault: Request, mut at: PlaceTrigger, rng: &mut Rng) -> Strike {
+        let is_hold = fault.intent.description.name == HOLD;
+        if at.held.is_none() && (is_hold || at.place == ANY_PLACE) {
+            let held = rng.pick(&HOLDS).copied().unwrap_or_default();
+            // Some races need the fault while the thread stands, and others after it has done its harm.
+            let after = if rng.coin(0.5) { held * 9 / 10 } else { held + rng.between(1, 350) };
+            at.held = Some(Duration::from_millis(held));
+            at.after = at.after.or((!is_hold).then_some(Duration::from_millis(after)));
+        }
+        Strike { from, fault, at }
+    }
+
+    /// Reads a strike.
+    ///
+    /// # Errors
+    /// If it lacks its time or its place, or its fault is invalid.
+    pub fn parse(text: &str, registry: &Registry) -> Result<Strike, String> {
+        let wrong = || format!("{text}: expected TIME:FAULT@PLACE, such as 2s:kill@function:flush");
+        let (time, fault) = text.split_once(':').ok_or_else(wrong)?;
+        let from = crate::duration(time.trim()).map_err(|_| wrong())?;
+
+        // The text alone decides what it leaves open, so that other strikes do not change that.
+        let mut rng = Rng::new(0).split(text);
+        let choices = registry.parse(fault).map_err(|error| error.to_string())?;
+        match rng.pick(&choices) {
+            Some(fault @ Request { when: Some(Trigger::Place(at)), weight: 1, .. }) => {
+                Ok(Strike::new(from, fault.clone(), *at, &mut rng))
+            }
+            _ => Err(wrong()),
+        }
+    }
+
+    /// Returns whether it only holds a thread.
+    pub fn is_hold(&self) -> bool {
+        self.fault.intent.description.name == HOLD
+    }
+
+    /// Returns the nodes at which it waits; none for all.
+    pub fn nodes(&self) -> &[NodeId] {
+        if let Some(Selector::These(nodes)) = &self.fault.intent.of { nodes } else { &[] }
+    }
+
+    /// Returns the same strike, of which the fault lasts for this time.
+    #[must_use]
+    pub fn lasting(mut self, time: Duration) -> Strike {
+        let time = Duration::from_millis(time.as_millis().max(1) as u64);
+        self.fault.lasting = (!self.is_hold()).then_some(DurationRange { low: time, high: time });
+        self
+    }
+
+    pub(crate) fn draw_duration(&self, rng: &mut Rng) -> Duration {
+        self.fault.lasting.map_or(USUAL_DURATION, |range| range.draw(rng))
+    }
+}
+
+/// As [`Strike::parse`] reads it. Nodes have their numbers.
+impl std::fmt::Display for Strike {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{}ms:{}",
+            self.from.as_millis(),
+            Registry::default().print(&self.fault.clone().at(Trigger::Place(self.at)))
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_strike_is_written_as_it_is_read() {
+        for text in [
+            "2500ms:hold:n2:nth=3:for=150ms@function:db::Log::append",
+            "0ms:crash:lost:lasting=300ms@sync:main/save/flush",
+            "1ms:kill:one:held=20ms:after=18ms@line:server.Store.put+2",
+            "7ms:partition:isolate@leader:append-reply",
+        ] {
+            assert_eq!(Strike::parse(text, &Registry::default()).unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
+    fn mistakes_are_named() {
+        for (text, why) in [
+            ("kill@function:f", "expected TIME:FAULT@PLACE"),
+            ("1s:kill@started", "expected TIME:FAULT@PLACE"),
+            ("1s:kill@fuction:f", "function:NAME"),
+            ("1s:kill:held=1s", "needs a place"),
+            ("1s:hold@started", "needs a place"),
+            ("1s:hold:nth=0", "from 1"),
+            ("1s:hold:after=1s", "use for="),
+            ("1s:hold:for=2h", "at most"),
+            ("1s:hold@leader:append", "no threads"),
+        ] {
+            let error = Strike::parse(text, &Registry::default()).unwrap_err();
+            assert!(error.contains(why), "{text}: {error}");
+        }
+    }
+}

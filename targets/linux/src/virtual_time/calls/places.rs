@@ -1,0 +1,82 @@
+//! The calls that are places, and those by which the breakpoints and hooks of other places work.
+
+use super::transfer::Transfer;
+use super::{Call, Outcome, Step, require};
+use crate::virtual_time::code::Origin;
+use crate::virtual_time::places::templates::{self, LONGEST_TEXT};
+use crate::virtual_time::schedule::descriptors::Kind;
+use crate::virtual_time::schedule::thread::Waiting;
+use crate::virtual_time::storage::Files;
+use history::internal::Access;
+
+impl Call<'_> {
+    /// Counts it for crash points and places. `subject` returns its file or receiver, or `None` if it does not count. Returns whether
+    /// a fault strikes there. Then its thread or its machine is held, and the call must wait.
+    pub(super) fn reaches(&mut self, access: Access, subject: impl Fn(&Files) -> Option<String>) -> bool {
+        let super::Shared { crash_points, files, places, .. } = self.shared;
+        let is_crash_point = crash_points.reach(self.machine.host, access, || subject(files));
+
+        let program = self.scheduler.process(self.thread.leader).program.as_ref();
+        let held = program.filter(|program| places.wants(program, access.name())).and_then(|program| {
+            places.reach_call(program, (self.tracee, self.system_call), access, &subject(files)?)
+        });
+        self.hold(is_crash_point.then_some(0)) | self.hold(held)
+    }
+
+    /// The same for a write that may be a line of a log, or an assertion.
+    pub(super) fn reaches_text(&mut self, transfer: &Transfer) -> bool {
+        let Some(program) = &self.scheduler.process(self.thread.leader).program else { return false };
+        let (file, is_log) = (&transfer.descriptor, matches!(self.system_call.arguments()[0], 1 | 2));
+        let is_text = file.kind == Kind::File && self.shared.files.disk_of(file.id).is_none()
+            || file.kind == Kind::Pipe && is_log;
+        if self.waited.is_some()
+            || !is_text
+            || !["log", "assertion"].iter().any(|it| self.shared.places.wants(program, it))
+        {
+            return false;
+        }
+
+        let (program, bytes) = (program.clone(), transfer.gather(self, 0).unwrap_or_default());
+        let place = templates::of_write(&bytes[..bytes.len().min(LONGEST_TEXT)], is_log);
+        let held = place
+            .and_then(|place| self.shared.places.reach(&program, (place, Origin::Own), |_| String::new()));
+        self.hold(held)
+    }
+
+    fn hold(&mut self, time: Option<u64>) -> bool {
+        time.inspect(|time| self.machine.hold(self.scheduler, self.thread, *time)).is_some()
+    }
+}
+
+/// Takes a report of an interpreter's hook, and returns how many nanoseconds that must sleep. It leaves no other trace.
+pub fn report(call: &mut Call<'_>, text: u64, length: u32, flags: u64, number: u32) -> Outcome {
+    call.thread.streak = call.streak;
+    let program = call.scheduler.process(call.thread.leader).program.as_mut().ok_or(libc::ENOSYS)?;
+    if call.waited.is_some() {
+        return Ok(Step::Return(0));
+    }
+    require(length as usize <= LONGEST_TEXT, libc::E2BIG)?;
+
+    let text = call.tracee.bytes(text, length as usize).ok_or(libc::EFAULT)?;
+    let held = call.shared.places.reach_reported(
+        program,
+        call.tracee,
+        &String::from_utf8_lossy(&text),
+        (flags, number.into()),
+    );
+    Ok(match call.hold(held.filter(|time| *time == 0)) {
+        true => Step::Wait(Waiting::CrashPoint),
+        false => Step::Return(held.unwrap_or(0) as i64),
+    })
+}
+
+/// Notes the action for `SIGTRAP`, which a breakpoint can reset.
+pub fn rt_sigaction(call: &mut Call<'_>, signal: i32, action: u64) -> Outcome {
+    call.thread.streak = call.streak;
+    if let Some(program) =
+        call.scheduler.process(call.thread.leader).program.as_mut().filter(|_| signal == libc::SIGTRAP)
+    {
+        program.trap_action = call.tracee.words(action).or(program.trap_action);
+    }
+    Ok(Step::Execute)
+}

@@ -1,0 +1,104 @@
+//! `.eh_frame`, which even stripped files have: where functions begin, and where each keeps the address of its caller.
+
+use super::{Elf, section};
+use gimli::{
+    BaseAddresses, CfaRule, CieOrFde, EhFrame, LittleEndian, RegisterRule, UnwindContext, UnwindSection,
+    X86_64,
+};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// The registers that lead from a function to its caller.
+#[derive(Debug, Clone, Copy)]
+pub struct Frame {
+    pub instruction: u64,
+    pub stack: u64,
+    pub base: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Frames {
+    place: Range<usize>,
+    bases: BaseAddresses,
+    /// The addresses of each function, ascending, with the offset of its entry.
+    entries: Vec<(Range<u64>, usize)>,
+    rules: RefCell<BTreeMap<u64, Option<Rule>>>,
+}
+
+/// The stack of the caller is at `offset` from one of two registers. Its base pointer may be saved at an offset from there.
+#[derive(Debug, Clone, Copy)]
+struct Rule {
+    is_from_base: bool,
+    offset: i64,
+    saved_base: Option<i64>,
+}
+
+/// The rule for code without an entry, such as that of Go.
+const FRAME_POINTERS: Rule = Rule { is_from_base: true, offset: 16, saved_base: Some(-16) };
+
+impl Frames {
+    pub fn read(elf: &Elf<'_>) -> Frames {
+        let Some((address, place)) = section(elf, ".eh_frame") else { return Frames::default() };
+        let table = EhFrame::new(&elf.data()[place.clone()], LittleEndian);
+        let bases = BaseAddresses::default().set_eh_frame(address);
+
+        let (mut all, mut entries) = (table.entries(&bases), Vec::new());
+        while let Ok(Some(entry)) = all.next() {
+            // The entry for the return from a signal begins a byte before its first instruction.
+            if let CieOrFde::Fde(entry) = entry
+                && let Ok(entry) = entry.parse(EhFrame::cie_from_offset)
+                && !entry.is_signal_trampoline()
+            {
+                entries.push((entry.initial_address()..entry.end_address(), entry.offset()));
+            }
+        }
+        entries.sort_by_key(|(addresses, _)| addresses.start);
+        Frames { place, bases, entries, rules: RefCell::default() }
+    }
+
+    pub fn functions(&self) -> impl Iterator<Item = Range<u64>> {
+        self.entries.iter().map(|(addresses, _)| addresses.clone())
+    }
+
+    pub fn caller(
+        &self,
+        file: &[u8],
+        address: u64,
+        frame: Frame,
+        mut word: impl FnMut(u64) -> Option<u64>,
+    ) -> Option<Frame> {
+        let rule = (*self.rules.borrow_mut().entry(address).or_insert_with(|| self.rule(file, address)))?;
+        let stack =
+            if rule.is_from_base { frame.base } else { frame.stack }.checked_add_signed(rule.offset)?;
+        let base =
+            rule.saved_base.map_or(Some(frame.base), |offset| word(stack.checked_add_signed(offset)?))?;
+        Some(Frame { instruction: word(stack.checked_sub(8)?)?, stack, base })
+    }
+
+    /// `None` for the outermost function, and for rules that need other registers.
+    fn rule(&self, file: &[u8], address: u64) -> Option<Rule> {
+        let before = &self.entries[..self.entries.partition_point(|(it, _)| it.start <= address)];
+        let Some((_, offset)) = before.last().filter(|(it, _)| it.contains(&address)) else {
+            return Some(FRAME_POINTERS);
+        };
+
+        let (table, mut context) =
+            (EhFrame::new(&file[self.place.clone()], LittleEndian), UnwindContext::new());
+        let entry = table.fde_from_offset(&self.bases, (*offset).into(), EhFrame::cie_from_offset).ok()?;
+        let row = entry.unwind_info_for_address(&table, &self.bases, &mut context, address).ok()?;
+        let saved = |register| {
+            if let RegisterRule::Offset(offset) = row.register(register) { Some(offset) } else { None }
+        };
+        match *row.cfa() {
+            CfaRule::RegisterAndOffset { register: register @ (X86_64::RSP | X86_64::RBP), offset } => {
+                saved(X86_64::RA).map(|_| Rule {
+                    is_from_base: register == X86_64::RBP,
+                    offset,
+                    saved_base: saved(X86_64::RBP),
+                })
+            }
+            _ => None,
+        }
+    }
+}

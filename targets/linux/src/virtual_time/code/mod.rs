@@ -1,0 +1,194 @@
+//! The functions of programs and libraries, also of stripped ones: their addresses, names, lines and frames.
+
+mod frames;
+mod go;
+mod names;
+mod owners;
+
+pub use frames::Frame;
+
+use frames::Frames;
+use gimli::{EndianSlice, LittleEndian};
+use iced_x86::{Decoder, Instruction, OpKind};
+use memmap2::Mmap;
+use object::read::elf::ElfFile64;
+use object::{Object, ObjectSection, ObjectSymbol, SymbolKind};
+use owners::Owners;
+use std::cell::OnceCell;
+use std::fs::File;
+use std::ops::Range;
+
+type Elf<'d> = ElfFile64<'d, object::LittleEndian>;
+
+/// Larger numbers in instructions may be addresses, which change with each build.
+const LARGEST_CONSTANT: u64 = 0xffff;
+
+/// A program or a shared library.
+#[derive(Debug)]
+pub struct Image {
+    /// The name of its file, without the version of a library.
+    pub name: String,
+    /// Ascending by their addresses.
+    pub functions: Vec<Function>,
+    data: Mmap,
+    /// What the addresses of its code are ahead of their offsets in the file.
+    pub shift: u64,
+    go: Option<go::Table>,
+    frames: Frames,
+}
+
+#[derive(Debug)]
+pub struct Function {
+    pub addresses: Range<u64>,
+    pub origin: Origin,
+    /// Empty if the file is stripped.
+    symbol: Box<str>,
+    name: OnceCell<String>,
+}
+
+/// Where the code of a function comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    Own,
+    Library,
+    /// The runtime of a language. It is a place only for a fault that names it.
+    Runtime,
+}
+
+/// Returns the address of a section, and its place in the file.
+fn section(elf: &Elf<'_>, name: &str) -> Option<(u64, Range<usize>)> {
+    let section = elf.section_by_name(name)?;
+    let (offset, length) = (section.file_range()?.0 as usize, section.data().ok()?.len());
+    (length > 0).then(|| (section.address(), offset..offset + length))
+}
+
+impl Image {
+    /// Reads the file with this path, which the program with the path `program` has mapped. `None` if it lists no code.
+    #[expect(unsafe_code, reason = "mmap(2): programs can have gigabytes of debugging information")]
+    pub fn read(file: &File, path: &str, program: &str) -> Option<Image> {
+        // SAFETY: a running process has mapped the same file, and could not bear a change either.
+        let data = unsafe { Mmap::map(file) }.ok()?;
+        let elf = Elf::parse(&data).ok()?;
+        let (begin, text) = section(&elf, ".text")?;
+        let code = begin..begin.checked_add(text.len() as u64)?;
+        let (go, frames) = (go::Table::find(&elf, begin), Frames::read(&elf));
+
+        // Of several entries for one address, the first has the best name.
+        let mut all = go.as_ref().map_or(Vec::new(), |table| table.functions(&data));
+        let symbols = elf.symbols().chain(elf.dynamic_symbols()).filter(|it| it.kind() == SymbolKind::Text);
+        all.extend(
+            symbols
+                .filter_map(|it| Some((it.address()..it.address().checked_add(it.size())?, it.name().ok()?))),
+        );
+        all.extend(frames.functions().map(|addresses| (addresses, "")));
+        all.retain(|(it, _)| code.start <= it.start && it.start < it.end && it.end <= code.end);
+        all.sort_by_key(|(addresses, _)| addresses.start);
+        all.dedup_by(|later, earlier| later.0.start < earlier.0.end);
+
+        let owners = Owners::of(&elf, (path, program), go.is_some(), &all);
+        let function = |(addresses, symbol): (Range<u64>, &str)| Function {
+            addresses,
+            origin: owners.origin(symbol),
+            symbol: symbol.into(),
+            name: OnceCell::new(),
+        };
+        let (functions, shift) =
+            (all.into_iter().map(function).collect(), begin.wrapping_sub(text.start as u64));
+        Some(Image { name: names::of_file(path), functions, data, shift, go, frames })
+    }
+
+    /// Returns the number of the function that contains an address.
+    pub fn function_at(&self, address: u64) -> Option<usize> {
+        let number = self.functions.partition_point(|it| it.addresses.start <= address).checked_sub(1)?;
+        self.functions[number].addresses.contains(&address).then_some(number)
+    }
+
+    pub fn code(&self, function: usize) -> &[u8] {
+        let Range { start, end } = self.functions[function].addresses;
+        &self.data[start.wrapping_sub(self.shift) as usize..][..(end - start) as usize]
+    }
+
+    /// Returns the name of a function. One without a symbol is named by its length and its code, so that its name outlasts a build.
+    pub fn name_of(&self, function: usize) -> &str {
+        let Function { symbol, name, .. } = &self.functions[function];
+        name.get_or_init(|| match &**symbol {
+            "" => {
+                format!("{}-{:x}-{:04x}", self.name, self.code(function).len(), self.digest(function) as u16)
+            }
+            symbol if self.go.is_some() => names::of_go(symbol),
+            symbol => names::of_symbol(symbol),
+        })
+    }
+
+    /// Returns the functions that can have a name which ends so. It takes long to work out the names of all.
+    pub fn candidates(&self, ending: &str) -> impl Iterator<Item = usize> {
+        let length = ending.rsplit('-').nth(1).and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        let word =
+            ending.rsplit(['.', ':', '*']).next().filter(|word| names::is_literal(word)).unwrap_or_default();
+        (0..self.functions.len()).filter(move |number| match &self.functions[*number] {
+            Function { symbol, .. } if !symbol.is_empty() => length.is_none() && symbol.contains(word),
+            Function { addresses, .. } => {
+                length == Some(addresses.end - addresses.start) || ending.contains('*')
+            }
+        })
+    }
+
+    /// Returns the package, module or namespace of a function, or else the name of the file.
+    pub fn module_of(&self, function: usize) -> &str {
+        let name = self.name_of(function);
+        let end = match self.go {
+            Some(_) => name.find('.'),
+            None => name.match_indices("::").take(2).last().map(|(end, _)| end),
+        };
+        end.map_or(&self.name, |end| &name[..end])
+    }
+
+    /// Returns a number that changes with the instructions of a function, but not with the addresses in them.
+    pub fn digest(&self, function: usize) -> u32 {
+        let constant =
+            |number: u64| if (number as i64).unsigned_abs() <= LARGEST_CONSTANT { number } else { 0 };
+        let operand = |it: &Instruction, place: u32| match it.op_kind(place) {
+            OpKind::Register => it.op_register(place) as u64,
+            OpKind::Memory if !it.is_ip_rel_memory_operand() => constant(it.memory_displacement64()),
+            _ => it.try_immediate(place).map_or(0, constant),
+        };
+
+        let mix = |digest: u64, word: u64| (digest.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
+        let digest = Decoder::new(64, self.code(function), 0).into_iter().fold(0, |digest, it| {
+            (0..it.op_count()).map(|place| operand(&it, place)).fold(mix(digest, it.mnemonic() as u64), mix)
+        });
+        (digest >> 32) as u32
+    }
+
+    /// Returns the file and the line of an address, or else the address as `addr2line` takes it for a build with symbols.
+    pub fn location(&self, address: u64) -> String {
+        let of_go = self.go.as_ref().and_then(|table| table.line(&self.data, address));
+        match of_go.or_else(|| self.line_in_dwarf(address)) {
+            // The directory of the build would make histories differ.
+            Some((file, line)) => format!("{}:{line}", file.rsplit('/').next().unwrap_or_default()),
+            None => format!("{}+{address:#x}", self.name),
+        }
+    }
+
+    fn line_in_dwarf(&self, address: u64) -> Option<(String, u32)> {
+        let elf = Elf::parse(&self.data).ok()?;
+        let load = |id: gimli::SectionId| {
+            let bytes = section(&elf, id.name()).map_or(&[][..], |(_, place)| &self.data[place]);
+            Ok::<_, ()>(EndianSlice::new(bytes, LittleEndian))
+        };
+        let context = addr2line::Context::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()?;
+
+        // The others are inlined into the last one.
+        let mut frames = context.find_frames(address).skip_all_loads().ok()?;
+        let location = std::iter::from_fn(|| frames.next().ok()?).last()?.location?;
+        Some((location.file?.to_owned(), location.line?))
+    }
+
+    /// Returns the frame of the caller. `address` is that of the frame's instruction in this file, and `word` reads the stack.
+    pub fn caller(&self, address: u64, frame: Frame, word: impl FnMut(u64) -> Option<u64>) -> Option<Frame> {
+        self.frames.caller(&self.data, address, frame, word)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,63 @@
+//! Turns symbols into names that people can type: without arguments, types and hashes, and without what the notation of faults uses.
+
+use cpp_demangle::{DemangleOptions, Symbol};
+
+fn plain(name: &str) -> String {
+    name.chars().filter(|letter| letter.is_alphanumeric() || "_.:-~".contains(*letter)).collect()
+}
+
+/// Returns whether the last part of a name stands in its symbol, too.
+pub fn is_literal(part: &str) -> bool {
+    !part.starts_with(['~', '_'])
+        && !["operator", "closure", "lambda", "shim", "vtable"].iter().any(|it| part.starts_with(it))
+}
+
+pub fn of_file(path: &str) -> String {
+    let name = path.rsplit('/').next().unwrap_or_default();
+    plain(name.split(".so").next().unwrap_or_default())
+}
+
+/// Returns the path of the package of a symbol of Go.
+pub fn package(symbol: &str) -> &str {
+    let head = symbol.split(['[', '(']).next().unwrap_or_default();
+    let last = head.rfind('/').unwrap_or(0);
+    &head[..head[last..].find('.').map_or(head.len(), |dot| last + dot)]
+}
+
+/// `example.org/raft/v3.(*Log).Append` is `raft.Log.Append`.
+pub fn of_go(symbol: &str) -> String {
+    let path = package(symbol);
+    let is_version = |part: &str| part.strip_prefix('v').is_some_and(|it| it.parse::<u8>().is_ok());
+    let short = path.rsplit('/').find(|part| !is_version(part)).unwrap_or(path);
+    plain(&[short, &without_brackets(&symbol[path.len()..], "[", "]")].concat())
+}
+
+/// Names a function of C, C++ or Rust.
+pub fn of_symbol(symbol: &str) -> String {
+    let of_cpp = || {
+        let parsed = Symbol::new(symbol.split('.').next().filter(|it| it.starts_with("_Z"))?).ok()?;
+        parsed.demangle(&DemangleOptions::new().no_params().no_return_type()).ok()
+    };
+    let of_rust = rustc_demangle::try_demangle(symbol).ok().map(|name| format!("{name:#}"));
+    // Compilers add endings such as `.part.0` and `.cold`.
+    let Some(name) = of_rust.or_else(of_cpp) else {
+        return plain(symbol.split(['.', '@']).next().unwrap_or_default());
+    };
+
+    // The method `<Type as Trait>::name` belongs to the type.
+    let name = name.replace("->", "").replace("&mut ", "");
+    let name = name.strip_prefix('<').map_or(name.clone(), |rest| rest.replacen(" as ", "<", 1));
+    let name = plain(&without_brackets(&name, "<([", ">)]"));
+    Vec::from_iter(name.split("::").filter(|part| !part.is_empty())).join("::")
+}
+
+fn without_brackets(name: &str, opening: &str, closing: &str) -> String {
+    let mut depth = 0u32;
+    let is_outside = |letter: &char| {
+        depth += u32::from(opening.contains(*letter));
+        let is_outside = depth == 0;
+        depth = depth.saturating_sub(closing.contains(*letter).into());
+        is_outside
+    };
+    name.chars().filter(is_outside).collect()
+}

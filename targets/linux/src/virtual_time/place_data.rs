@@ -1,0 +1,90 @@
+//! What a world is to watch in the programs of its nodes, and what it reports of them.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The places that a world watches from its beginning. The controller learns of an ambush only when it hits.
+#[derive(Debug, Clone, Default)]
+pub struct Watch {
+    /// The faults that wait for places.
+    pub ambushes: Vec<Ambush>,
+    /// Which places are noted when they are reached, if any.
+    pub survey: Option<Depth>,
+}
+
+/// How much a [`Survey`] has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Depth {
+    /// The places in the programs' own code.
+    Own,
+    /// Also those in libraries, and all own functions.
+    All,
+}
+
+/// A fault that waits for a place. It hits once.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ambush {
+    /// The time of the main phase from which it waits.
+    pub from: Duration,
+    /// The kind of the place, a colon, and a pattern of its name.
+    pub place: String,
+    /// The machines on which it waits; empty for all.
+    pub hosts: Vec<u16>,
+    /// Which visit is meant, from 1 on.
+    pub nth: u16,
+    /// How long the thread is held. With zero, its whole machine stands still for a moment, as at a crash point.
+    pub held: Duration,
+    /// The fault, which only the controller reads.
+    pub fault: String,
+}
+
+/// A thread has reached the place of an ambush.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct PlaceHit {
+    /// That ambush.
+    pub ambush: Ambush,
+    /// The machine of the thread.
+    pub host: u16,
+    /// The whole name of the place.
+    pub place: String,
+    /// Its file and line, or what else is known about it.
+    pub location: String,
+}
+
+/// The places that a run has reached.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Survey {
+    /// The places by their names.
+    pub places: BTreeMap<String, Visit>,
+    /// The own functions of each file, also those that were not reached.
+    pub functions: BTreeMap<String, BTreeMap<String, Catalogued>>,
+}
+
+/// How a run has reached a place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Visit {
+    /// Whether it is in the program's own code.
+    pub is_own: bool,
+    /// The millisecond of the main phase in which it was first reached, and the node; `None` if that was only before or after.
+    pub first: Option<(u64, u16)>,
+}
+
+/// A function of a program.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Catalogued {
+    /// Its package, module or file.
+    pub module: String,
+    /// A number that changes with its code.
+    pub digest: u32,
+}
+
+impl Survey {
+    /// Adds a function of a file. Those with the same name count as one.
+    pub fn add_function(&mut self, file: &str, name: &str, function: Catalogued) {
+        let entry = self.functions.entry(file.to_owned()).or_default().entry(name.to_owned());
+        entry
+            .and_modify(|known| known.digest = known.digest.wrapping_add(function.digest))
+            .or_insert(function);
+    }
+}

@@ -1,0 +1,144 @@
+//! The faults that wait for places.
+
+use crate::virtual_time::code::{Image, Origin};
+use crate::virtual_time::place_data::Ambush;
+use crate::virtual_time::requests::Host;
+use crate::virtual_time::storage::matches_pattern;
+use history::Rng;
+use history::internal::ANY_PLACE;
+use std::collections::BTreeMap;
+
+/// An ambush for any place begins with one of 2 to the power of so many, and doubles its share at this interval. With all at once, the
+/// first function of a request would always win.
+const DOUBLINGS: u64 = 10;
+const DOUBLING_TIME: u64 = 40_000_000;
+
+#[derive(Debug, Default)]
+pub struct Ambushes {
+    /// Those that are not due yet, the latest first, and the time from which theirs count.
+    planned: Vec<Ambush>,
+    begin: u64,
+    /// What the controller has requested last. Some may have hit since.
+    requested: Vec<Ambush>,
+    pub armed: Vec<Armed>,
+    /// Grows whenever more places must be watched.
+    pub generation: u64,
+}
+
+#[derive(Debug)]
+pub struct Armed {
+    ambush: Ambush,
+    since: u64,
+    /// The generation in which its places have last changed.
+    pub generation: u64,
+    passed: u16,
+    /// How often its share of the places can still double; `None` if it names its place.
+    doublings: Option<u64>,
+    /// Its functions in each image, ascending.
+    functions: BTreeMap<usize, Vec<usize>>,
+}
+
+impl Ambushes {
+    pub fn replace_planned(&mut self, mut planned: Vec<Ambush>, now: u64) {
+        planned.sort_by_key(|ambush| ambush.from);
+        planned.reverse();
+        self.armed.retain(|armed| self.requested.contains(&armed.ambush));
+        (self.planned, self.begin, self.generation) = (planned, now, self.generation + 1);
+    }
+
+    pub fn replace_requested(&mut self, requested: Vec<Ambush>, now: u64) {
+        let before = std::mem::replace(&mut self.requested, requested.clone());
+        self.armed.retain(|armed| !before.contains(&armed.ambush) || requested.contains(&armed.ambush));
+        requested.into_iter().filter(|it| !before.contains(it)).for_each(|ambush| self.arm(ambush, now));
+    }
+
+    fn arm(&mut self, ambush: Ambush, since: u64) {
+        self.generation += 1;
+        let (doublings, generation) = ((ambush.place == ANY_PLACE).then_some(DOUBLINGS), self.generation);
+        self.armed.push(Armed {
+            ambush,
+            since,
+            generation,
+            passed: 0,
+            doublings,
+            functions: BTreeMap::new(),
+        });
+    }
+
+    pub fn advance(&mut self, now: u64) {
+        while let Some(due) = self.planned.pop_if(|it| it.from.as_nanos() <= (now - self.begin).into()) {
+            self.arm(due, now);
+        }
+        for armed in self.armed.iter_mut().filter(|armed| armed.doublings.is_some()) {
+            let left = DOUBLINGS.saturating_sub((now - armed.since) / DOUBLING_TIME);
+            if armed.doublings.replace(left) != Some(left) {
+                self.generation += 1;
+                (armed.generation, armed.functions) = (self.generation, BTreeMap::new());
+            }
+        }
+    }
+
+    pub fn awaits_kind(&self, kind: &str) -> bool {
+        self.armed.iter().any(|armed| armed.doublings.is_some() || armed.ambush.place.starts_with(kind))
+    }
+
+    /// Counts a visit for each ambush that `is_for_it` accepts. Removes and returns the first that has had enough.
+    pub fn count(&mut self, host: Host, mut is_for_it: impl FnMut(&mut Armed) -> bool) -> Option<Ambush> {
+        let hit = self.armed.iter_mut().position(|armed| {
+            let counts = armed.watches(host) && is_for_it(armed);
+            armed.passed += u16::from(counts);
+            counts && armed.passed >= armed.ambush.nth
+        });
+        Some(self.armed.remove(hit?).ambush)
+    }
+}
+
+impl Armed {
+    pub fn watches(&self, host: Host) -> bool {
+        self.ambush.hosts.is_empty() || self.ambush.hosts.contains(&host)
+    }
+
+    /// Returns whether it waits for a place. `is_eligible` is whether that counts as any place.
+    pub fn matches(&self, place: &str, is_eligible: bool) -> bool {
+        if self.doublings.is_some() {
+            return is_eligible
+                && self
+                    .has_in_share(place.bytes().fold(0, |sum: u64, it| sum.rotate_left(7) ^ u64::from(it)));
+        }
+        let parts = self.ambush.place.split_once(':').zip(place.split_once(':'));
+        parts.is_some_and(|((wanted, pattern), (kind, name))| wanted == kind && is_named(name, pattern))
+    }
+
+    fn has_in_share(&self, number: u64) -> bool {
+        let salt = Rng::new(self.since).bits();
+        self.doublings.is_some_and(|left| Rng::new(salt ^ number).below(1 << left) == 0)
+    }
+
+    /// Returns the functions of the image with this number for which it waits.
+    pub fn functions(&mut self, number: usize, image: &Image, is_of_server: bool) -> &[usize] {
+        if self.doublings.is_some() && !is_of_server {
+            return &[];
+        }
+        if !self.functions.contains_key(&number) {
+            let is_drawn =
+                |it: &usize| image.functions[*it].origin == Origin::Own && self.has_in_share(*it as u64);
+            let found = match self.ambush.place.strip_prefix("function:") {
+                Some(pattern) => {
+                    image.candidates(pattern).filter(|it| is_named(image.name_of(*it), pattern)).collect()
+                }
+                None if self.doublings.is_some() => (0..image.functions.len()).filter(is_drawn).collect(),
+                None => Vec::new(),
+            };
+            self.functions.insert(number, found);
+        }
+        &self.functions[&number]
+    }
+}
+
+/// Returns whether a pattern matches a name, or is its last parts.
+fn is_named(name: &str, pattern: &str) -> bool {
+    match name.strip_suffix(pattern) {
+        Some(before) => before.is_empty() || before.ends_with(['.', ':', '/']),
+        None => pattern.contains('*') && matches_pattern(pattern, name),
+    }
+}

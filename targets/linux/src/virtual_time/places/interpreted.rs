@@ -1,0 +1,63 @@
+//! The places of programs in Python. A hook in the interpreter reports them, and sleeps if it is held, so that other threads get its lock.
+
+use super::{Places, Program};
+use crate::virtual_time::code::Origin;
+use crate::virtual_time::layout::{Layout, RUN};
+use crate::virtual_time::place_data::Catalogued;
+use crate::virtual_time::trace::tracee::Tracee;
+use std::path::Path;
+use std::rc::Rc;
+use std::{fs, io};
+
+/// The hook has a flag for each of so many places, and reports a place only while that is set.
+const FLAGS: usize = 1 << 15;
+
+/// The directory of the hook, in that of the run.
+const HOOKS: &str = ".hooks";
+
+/// Writes the hook, and puts it on the path of modules of the nodes.
+pub fn install_hooks(layout: &mut Layout) -> io::Result<()> {
+    let (directory, mut path) = (layout.run.join(HOOKS), Path::new(RUN).join(HOOKS).into_os_string());
+    for (_, given) in layout.environment.extract_if(.., |(name, _)| name == "PYTHONPATH") {
+        path.extend([":".into(), given]);
+    }
+    layout.environment.push(("PYTHONPATH".into(), path));
+
+    fs::create_dir_all(&directory)?;
+    fs::write(directory.join("sitecustomize.py"), include_str!("sitecustomize.py"))?;
+    // Otherwise the first interpreter would leave compiled code for the others.
+    fs::write(directory.join("__pycache__"), "")
+}
+
+pub(super) fn ask_again(program: &Program, tracee: Tracee) {
+    program.flags.into_iter().for_each(|address| _ = tracee.write(address, &[1; FLAGS]));
+}
+
+impl Places {
+    /// Like [`Places::reach`], for a report of the hook, with the address of its flags and the number of the place's flag.
+    pub fn reach_reported(
+        &mut self,
+        program: &mut Program,
+        tracee: Tracee,
+        report: &str,
+        (flags, number): (u64, u64),
+    ) -> Option<u64> {
+        let (origin, place, location) = match Vec::from_iter(report.split('\n'))[..] {
+            ["own", place, location] => (Origin::Own, place, location),
+            ["library", place, location] => (Origin::Library, place, location),
+            ["declared", module, name, digest] => {
+                let entry = Catalogued { module: module.to_owned(), digest: digest.parse().ok()? };
+                self.declared.insert((Rc::clone(&program.path), name.to_owned()), entry);
+                return None;
+            }
+            _ => return None,
+        };
+
+        program.flags = Some(flags);
+        let held = self.reach(program, (place.to_owned(), origin), |_| location.to_owned());
+        if !self.ambushes.armed.iter().any(|armed| armed.matches(place, origin == Origin::Own)) {
+            tracee.write(flags.wrapping_add(number), &[0]);
+        }
+        held
+    }
+}

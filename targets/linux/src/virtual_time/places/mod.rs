@@ -1,0 +1,170 @@
+//! Places in the programs of nodes: notes which are reached, and holds a thread at those for which a fault waits.
+//!
+//! Until a thread is held, nothing here takes virtual time or a random number. So a run with a further ambush is the same up to its hit.
+
+mod ambushes;
+mod breakpoints;
+mod interpreted;
+mod stacks;
+pub mod templates;
+
+pub use breakpoints::{Passage, Program};
+pub use interpreted::install_hooks;
+
+use super::code::{Image, Origin};
+use super::place_data::{Ambush, Catalogued, Depth, PlaceHit, Survey, Visit, Watch};
+use super::requests::Host;
+use ambushes::Ambushes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// A program belongs to the system if one of its processes is so old when it writes or sends. Others are tools and probes.
+const AGE_OF_SERVERS: u64 = 1_000_000_000;
+/// The largest number of places of a run other than functions. Text with random words would make ever more.
+const MAX_OTHERS: usize = 5_000;
+
+#[derive(Debug, Default)]
+pub struct Places {
+    /// `None` in a world without places.
+    watch: Option<Watch>,
+    ambushes: Ambushes,
+    /// The hits of which the controller does not know yet.
+    pub hits: Vec<PlaceHit>,
+    now: u64,
+    /// When the main phase has begun, while it lasts.
+    main_phase: Option<u64>,
+    /// The files by their paths, with their numbers in `images` if they have functions.
+    numbers: BTreeMap<String, Option<usize>>,
+    images: Vec<Known>,
+    /// The places other than functions of these, by their programs and names.
+    others: BTreeMap<(Rc<str>, String), (Origin, Seen)>,
+    /// The functions that interpreters have declared, by their programs and names.
+    declared: BTreeMap<(Rc<str>, String), Catalogued>,
+    servers: BTreeSet<Rc<str>>,
+}
+
+#[derive(Debug)]
+struct Known {
+    image: Image,
+    /// The programs that have mapped it.
+    programs: BTreeSet<Rc<str>>,
+    seen: Vec<Seen>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Seen {
+    /// First at this time of the main phase, and on this machine.
+    At(u64, Host),
+    OutsideMainPhase,
+    Never,
+}
+
+impl Places {
+    pub fn new(watch: Option<Watch>) -> Places {
+        Places { watch, ..Places::default() }
+    }
+
+    pub fn are_watched(&self) -> bool {
+        self.watch.is_some()
+    }
+
+    fn depth(&self) -> Option<Depth> {
+        self.watch.as_ref()?.survey
+    }
+
+    pub fn set_time(&mut self, now: u64) {
+        self.now = now;
+        self.ambushes.advance(now);
+    }
+
+    /// Begins or ends the time in which faults strike.
+    pub fn set_main_phase(&mut self, lasts: bool) {
+        self.main_phase = lasts.then_some(self.now);
+        let planned = self.watch.iter().flat_map(|watch| &watch.ambushes).filter(|_| lasts);
+        self.ambushes.replace_planned(planned.cloned().collect(), self.now);
+    }
+
+    /// Replaces the ambushes that the controller has requested before.
+    pub fn request(&mut self, ambushes: Vec<Ambush>) {
+        self.ambushes.replace_requested(ambushes, self.now);
+    }
+
+    fn seen_now(&self, host: Host) -> Seen {
+        self.main_phase.map_or(Seen::OutsideMainPhase, |begin| Seen::At(self.now - begin, host))
+    }
+
+    /// Notes that a program writes or sends. Returns whether the name of that place is needed.
+    pub fn wants(&mut self, program: &Program, kind: &str) -> bool {
+        if self.now - program.started >= AGE_OF_SERVERS {
+            self.servers.insert(Rc::clone(&program.path));
+        }
+        self.depth().is_some() || self.ambushes.awaits_kind(kind)
+    }
+
+    /// Notes that a thread is at a place without a breakpoint. Returns for how long it is held there, if a fault strikes.
+    pub fn reach(
+        &mut self,
+        program: &Program,
+        (place, origin): (String, Origin),
+        location: impl FnOnce(&Places) -> String,
+    ) -> Option<u64> {
+        let is_eligible = origin == Origin::Own && self.servers.contains(&program.path);
+        let hit = self.ambushes.count(program.host, |armed| armed.matches(&place, is_eligible));
+        let held = hit.map(|ambush| self.report(ambush, program, &place, location(self)));
+
+        if self.depth().is_some() && self.others.len() < MAX_OTHERS {
+            let now = self.seen_now(program.host);
+            let (_, seen) = self.others.entry((Rc::clone(&program.path), place)).or_insert((origin, now));
+            *seen = now.min(*seen);
+        }
+        held
+    }
+
+    fn report(&mut self, ambush: Ambush, program: &Program, place: &str, location: String) -> u64 {
+        let held = ambush.held.as_nanos() as u64;
+        self.hits.push(PlaceHit { ambush, host: program.host, place: place.to_owned(), location });
+        held
+    }
+
+    /// Returns what the servers have reached.
+    pub fn survey(&self) -> Survey {
+        let mut all: BTreeMap<String, (Origin, Seen)> = BTreeMap::new();
+        let mut add = |place: String, (origin, seen): (Origin, Seen)| {
+            all.entry(place)
+                .and_modify(|it| *it = (origin.min(it.0), seen.min(it.1)))
+                .or_insert((origin, seen));
+        };
+        let of_server = |(program, _): &(Rc<str>, String)| self.servers.contains(program);
+        self.others
+            .iter()
+            .filter(|(key, _)| of_server(key))
+            .for_each(|((_, place), it)| add(place.clone(), *it));
+
+        let (mut survey, is_whole) = (Survey::default(), self.depth() == Some(Depth::All));
+        for Known { image, seen, .. } in
+            self.images.iter().filter(|it| !it.programs.is_disjoint(&self.servers))
+        {
+            for (number, function) in image.functions.iter().enumerate() {
+                if seen[number] != Seen::Never {
+                    add(breakpoints::place(image, number), (function.origin, seen[number]));
+                }
+                if is_whole && function.origin == Origin::Own {
+                    let entry = Catalogued {
+                        module: image.module_of(number).to_owned(),
+                        digest: image.digest(number),
+                    };
+                    survey.add_function(&image.name, image.name_of(number), entry);
+                }
+            }
+        }
+        for ((_, name), entry) in self.declared.iter().filter(|(key, _)| is_whole && of_server(key)) {
+            survey.add_function(&entry.module, name, entry.clone());
+        }
+
+        let visit = |(origin, seen)| Visit {
+            is_own: origin == Origin::Own,
+            first: if let Seen::At(time, host) = seen { Some((time / 1_000_000, host)) } else { None },
+        };
+        Survey { places: all.into_iter().map(|(place, it)| (place, visit(it))).collect(), ..survey }
+    }
+}

@@ -1,0 +1,96 @@
+//! Sets breakpoints, and takes back all that one has done to its thread.
+
+use super::tracee::{Registers, Stop, Tracee};
+use super::vdso::SCRATCH;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
+const BREAKPOINT: u8 = 0xcc;
+const PAGE: u64 = 4096;
+/// So many bytes must be as in the file. A library may have been unloaded, and a program may have changed its code.
+const COMPARED: usize = 4;
+
+/// The kernel's `struct sigaction`, which begins with the handler.
+pub type SignalAction = [u64; 4];
+
+const fn bit(signal: i32) -> u64 {
+    1 << (signal - 1)
+}
+
+/// Returns whether a function does not begin with a breakpoint, nor with what gets one for `cpuid` or `rdrand`.
+pub fn can_have_one(code: &[u8]) -> bool {
+    code[0] != BREAKPOINT && !code.windows(2).take(COMPARED).any(|pair| matches!(pair, [0x0f, 0xa2 | 0xc7]))
+}
+
+/// Sets a breakpoint at each of these addresses, which are given with their code.
+pub fn insert(tracee: Tracee, mut entries: Vec<(u64, &[u8])>) {
+    entries.retain(|(_, code)| can_have_one(code));
+    entries.sort_unstable_by_key(|(address, _)| *address);
+    let open = || File::options().write(true).open(format!("/proc/{}/mem", tracee.0)).ok();
+    let Some(memory) = entries.first().and_then(|_| open()) else { return };
+
+    for near in entries.chunk_by(|one, next| next.0 - one.0 < PAGE) {
+        let begin = near[0].0;
+        let mut bytes = tracee.code(begin, (near[near.len() - 1].0 - begin) as usize + COMPARED);
+        for (address, code) in near {
+            let found = bytes.get_mut((address - begin) as usize..);
+            found
+                .filter(|it| it.starts_with(&code[..code.len().min(COMPARED)]))
+                .into_iter()
+                .for_each(|it| it[0] = BREAKPOINT);
+        }
+        let _unmapped = memory.write_all_at(&bytes, begin);
+    }
+}
+
+/// Returns the address of the breakpoint at which a thread has got `SIGTRAP`; `None` if a process has sent that.
+pub fn address(tracee: Tracee) -> Option<u64> {
+    let mut code = 0;
+    tracee.change_signal(|info| {
+        code = info[2];
+        false
+    });
+    (code == libc::SI_KERNEL).then(|| tracee.registers().rip.wrapping_sub(1))
+}
+
+pub fn remove(tracee: Tracee, address: u64, original: u8) {
+    if tracee.code(address, 1) == [BREAKPOINT] {
+        tracee.change_code(address, &[original]);
+    }
+}
+
+/// Removes the breakpoint at which a thread stands, and takes the thread back to it.
+///
+/// If the signal was blocked or ignored, the kernel has unblocked it and reset its action. It leaves no sign of that, but programs
+/// block it only together with the other signals of faults.
+pub fn undo(tracee: Tracee, address: u64, original: u8, action: Option<SignalAction>) {
+    let registers = Registers { rip: address, ..tracee.registers() };
+    tracee.change_code(address, &[original]);
+    tracee.set_registers(&registers);
+
+    let blocked = tracee.blocked_signals();
+    let was_blocked = blocked & bit(libc::SIGILL) != 0;
+    if let Some(action) = action.filter(|[handler, ..]| was_blocked || *handler == libc::SIG_IGN as u64) {
+        tracee.block_signals(u64::MAX);
+        tracee.write_words(SCRATCH, action);
+        let (rax, rdi) = (libc::SYS_rt_sigaction as u64, libc::SIGTRAP as u64);
+        tracee.inject(&registers, &Registers { rax, rdi, rsi: SCRATCH, rdx: 0, r10: 8, ..registers });
+        tracee.block_signals(blocked);
+    }
+    if was_blocked {
+        tracee.block_signals(blocked | bit(libc::SIGTRAP));
+    }
+}
+
+/// Executes the instruction of a breakpoint that was undone, and sets it again. Returns the stop if the instruction has caused one.
+pub fn step_over(tracee: Tracee, address: u64) -> Option<Stop> {
+    let blocked = tracee.blocked_signals();
+    tracee.block_signals(blocked & !bit(libc::SIGTRAP));
+    // A request to stop may be left from a look at the thread.
+    let stop =
+        std::iter::repeat_with(|| tracee.step()).find(|stop| *stop != Stop::Event(libc::PTRACE_EVENT_STOP));
+    tracee.block_signals(blocked);
+
+    tracee.change_code(address, &[BREAKPOINT]);
+    stop.filter(|stop| *stop != Stop::Signal(libc::SIGTRAP))
+}

@@ -1,0 +1,54 @@
+//! Holds of threads at places. The simulator begins and ends them by itself, so they are only reported here.
+
+use super::{Mechanism, at_once};
+use crate::cluster_state::ClusterState;
+use cluster::internal::Reported;
+use history::internal::{Evidence, Fault, FaultResult, HOLD, Kind, OpenFault, STRIKE};
+use history::{NodeId, fact};
+use linux::virtual_time::internal::{Answer, PlaceHit, Request};
+
+pub const HOLDS: Mechanism = Mechanism {
+    kind: HOLD,
+    check: |platform| {
+        platform
+            .is_simulated()
+            .then_some(())
+            .ok_or("it needs --on sim and a system with a definition".to_owned())
+    },
+    inject: |_, _| at_once(FaultResult::Skipped("a hold needs a place".to_owned())),
+    repair: |_| {
+        at_once(FaultResult::Installed(Evidence::of("released", "each hold ends by itself".to_owned())))
+    },
+};
+
+/// Reports each hit as a hold that nothing has requested. The thread that waits for them ends with this process.
+pub fn report(cluster: &ClusterState) {
+    let (events, calm) = (cluster.events.clone(), cluster.calm.clone());
+    std::thread::spawn(move || {
+        while let Ok(Answer::PlaceHits(hits)) = Request::AwaitHits.send() {
+            calm.end();
+            hits.into_iter().for_each(|hit| drop(events.send(reported(hit))));
+        }
+    });
+}
+
+fn reported(PlaceHit { ambush, host, place, location }: PlaceHit) -> Reported {
+    let (node, milliseconds) = (NodeId(host), ambush.held.as_millis() as u64);
+    let there = if location.is_empty() { place.clone() } else { format!("{place} ({location})") };
+    let evidence = match milliseconds {
+        0 => fact!("place", "{node} has reached {there}", node, place, location),
+        _ => fact!(
+            "held",
+            "{node}: a thread is held for {milliseconds} ms at {there}",
+            node,
+            place,
+            location,
+            milliseconds
+        ),
+    };
+
+    let parameters =
+        [("at".to_owned(), place.into()), (STRIKE.to_owned(), ambush.fault.into())].into_iter().collect();
+    let fault = OpenFault { kind: Kind::built_in(HOLD), variant: None, nodes: vec![node], parameters };
+    Reported::injected(Fault::Open(fault).into(), FaultResult::Installed(evidence))
+}
