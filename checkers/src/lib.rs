@@ -102,6 +102,8 @@ pub use objects::log::Log;
 pub use objects::model::Model;
 pub use objects::object::{FastPath, Interpretation, Item, NEVER, Object};
 pub use objects::queue::total::TotalQueue;
+#[doc(hidden)]
+pub use objects::set::bounded_loss::BoundedLoss;
 pub use objects::set::final_read::FinalSet;
 pub use objects::set::set_full::SetFull;
 pub use objects::stages;

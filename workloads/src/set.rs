@@ -6,8 +6,9 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::main_phase;
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
-use checkers::FinalSet;
+use checkers::{BoundedLoss, FinalSet};
 use history::{Call, CallKind, Rng};
+use std::time::Duration;
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     name: "set",
@@ -15,10 +16,16 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     calls: &[CallKind::Add, CallKind::Elements],
     edges: &[Edge::RepeatedElement],
     options: SupportedSettings::Keys,
-    levels: || vec![SINGLE_LEVEL],
+    levels: || [SINGLE_LEVEL].into_iter().chain(LOSSES.map(|(level, _)| level)).collect(),
     make,
-    checkers: |_| vec![Box::new(FinalSet)],
+    checkers: |level| match LOSSES.iter().find(|(name, _)| *name == level) {
+        Some((_, seconds)) => vec![Box::new(BoundedLoss(Duration::from_secs(*seconds)))],
+        None => vec![Box::new(FinalSet)],
+    },
 };
+
+/// The levels of systems that may lose the last seconds before a kill or a power cut.
+const LOSSES: [(&str, u64); 3] = [("loses-1s", 1), ("loses-3s", 3), ("loses-10s", 10)];
 
 const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT };
 

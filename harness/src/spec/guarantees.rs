@@ -24,7 +24,7 @@ pub fn of(definition: &Description) -> Result<Vec<Guarantee>, String> {
             invalid(format!("{why}{}", suggest::hint(name, known)))
         })?;
         // The table of protocols has this word for workloads with only one level.
-        let is_yes = history::typed::name(level) == "yes" && workload.levels() == [SINGLE_LEVEL];
+        let is_yes = history::typed::name(level) == "yes" && workload.levels()[0] == SINGLE_LEVEL;
         let level = if is_yes { SINGLE_LEVEL } else { workload.level(level).map_err(invalid)? };
         if guarantees.iter().any(|(other, _)| other.name == workload.name) {
             return Err(invalid(format!("the workload {} is there twice: remove one", workload.name)));

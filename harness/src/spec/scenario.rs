@@ -11,7 +11,7 @@ use systems::internal::{Description, SCENARIO_SETTING, Scenario, ScenarioFor, Sy
 use systems::{SettingRange, command};
 
 /// The options of a test that a scenario can have.
-const OPTIONS: &str = "nodes, workload, rate, concurrency, keys, ops_per_key, txn_length, timeout, time_limit, nemesis_interval, disk_model";
+const OPTIONS: &str = "nodes, workload, expect, rate, concurrency, keys, ops_per_key, txn_length, timeout, time_limit, nemesis_interval, disk_model";
 /// How long the command `needs` may take.
 const NEEDS_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -61,6 +61,7 @@ fn fill_in(spec: &mut TestSpec, option: &str, text: &str) -> Result<(), String> 
     match &*typed::name(option) {
         "nodes" => open(&mut spec.nodes, number(text)?),
         "workload" => open(&mut spec.workload, text.to_owned()),
+        "expect" => open(&mut spec.expect, text.to_owned()),
         "concurrency" => open(&mut spec.concurrency, text.to_owned()),
         "keys" => open(&mut spec.keys, number(text)?),
         "ops-per-key" => open(&mut spec.ops_per_key, number(text)?),

@@ -25,6 +25,7 @@ struct Counts {
     added: usize,
     recovered: usize,
     late: usize,
+    excused: usize,
 }
 
 impl Checker for FinalSet {
@@ -42,6 +43,15 @@ impl Checker for FinalSet {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
+        self.check_with(history, &|_, _| false)
+    }
+}
+
+/// Whether an element may be lost, given the events of its call and its acknowledgement.
+type MayBeLost<'m> = &'m dyn Fn(usize, usize) -> bool;
+
+impl FinalSet {
+    pub(super) fn check_with(self, history: &History, may_be_lost: MayBeLost<'_>) -> Report {
         let (mut anomalies, mut unknown_reasons, mut counts) = (Vec::new(), Vec::new(), Counts::default());
         let settled_at = settled(history, Converged::default().grace).unwrap_or(Time::NEVER);
         let settled_from = history.entries().partition_point(|entry| entry.time < settled_at);
@@ -51,14 +61,21 @@ impl Checker for FinalSet {
                 unknown_reasons.push(format!(
                     "{key} has removals, which are not supported here: use the model exact-set"
                 ));
-            } else if let Err(unknown_reason) = check(*key, ops, settled_from, &mut anomalies, &mut counts) {
+            } else if let Err(unknown_reason) =
+                check(*key, ops, settled_from, may_be_lost, &mut anomalies, &mut counts)
+            {
                 unknown_reasons.push(unknown_reason);
             }
         }
         if keys.is_empty() {
             unknown_reasons.push(hints::too_little("the history has no operations on sets"));
         }
-        let summary = format!("{} acknowledged elements are in the last read", counts.added);
+        let mut summary =
+            format!("{} acknowledged elements are in the last read", counts.added - counts.excused);
+        summary.extend(
+            (counts.excused > 0)
+                .then(|| format!(", and {} were lost within the promised time", counts.excused)),
+        );
         Report::conclude(self.name(), anomalies, unknown_reasons.into_iter().next(), summary)
             .measure("sets", keys.len())
             .measure("acknowledged elements", counts.added)
@@ -72,6 +89,7 @@ fn check(
     key: Key,
     ops: &[Op<'_>],
     settled_from: usize,
+    may_be_lost: MayBeLost<'_>,
     anomalies: &mut Vec<Anomaly>,
     counts: &mut Counts,
 ) -> Result<(), String> {
@@ -96,6 +114,10 @@ fn check(
 
         let lacking = judged.iter().find(|(read, seen)| acked < read.invoked && !seen.contains(value));
         let Some((read, seen)) = lacking else { continue };
+        if may_be_lost(called, acked) {
+            counts.excused += 1;
+            continue;
+        }
         let through =
             if node(read) == node(last) { String::new() } else { format!(" through {}", node(read)) };
         let explanation = format!(

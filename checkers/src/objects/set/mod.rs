@@ -1,6 +1,7 @@
 //! The model of a set, and checkers for sets alone.
 
 pub(crate) mod additions;
+pub(crate) mod bounded_loss;
 mod compact_reads;
 mod element;
 pub(crate) mod final_read;
