@@ -41,6 +41,9 @@ pub struct Setting<'s> {
 fn trigger_of(event: &AwaitedEvent) -> String {
     match event {
         AwaitedEvent::Received(name) if CallTrigger::named(&name.to_string()).is_some() => format!("@{name}"),
+        AwaitedEvent::Received(name) if name.to_string() == history::internal::ANY_PLACE => {
+            "at a place".to_owned()
+        }
         _ => format!("@{}", event.name()),
     }
 }

@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 use systems::internal::SystemSpec;
+use tempfile::TempDir;
 use workloads::own::{self, NONE};
 use workloads::{Settings, Workload};
 
@@ -109,14 +110,19 @@ impl Simulated {
 }
 
 impl Test {
-    /// Returns the faults that the system tolerates in this test, and the test with what its seed chooses. It starts nothing.
-    pub(crate) fn promised(self) -> Result<(Vec<Intent>, TestSpec), HarnessError> {
+    /// Returns the faults that the system tolerates in this test, its roles, and the test with what its seed chooses. It starts nothing.
+    pub(crate) fn promised(self) -> Result<(Vec<Intent>, cluster::Roles, TestSpec), HarnessError> {
         let assembly = Assembly::new(self)?;
+        let directory =
+            (!assembly.test.spec.on.properties().runs_without_files).then(TempDir::new).transpose();
+        let directory =
+            directory.map_err(|error| HarnessError::new("create a temporary directory", error))?;
+
         let (Assembly { test, system, nodes, requested, .. }, (_, support)) =
-            (&assembly, assembly.create(None)?);
+            (&assembly, assembly.create(directory.as_ref().map(TempDir::path))?);
         let faults = FaultPlanner { spec: &test.spec, system, nodes: *nodes, support: &support }
             .promised(requested)?;
-        Ok((faults, assembly.test.spec))
+        Ok((faults, system.application().roles.clone(), assembly.test.spec))
     }
 }
 
@@ -372,9 +378,18 @@ impl Assembly {
 
     /// Returns what a search learns from the run, if one has requested it.
     pub fn explored(&mut self, history: &History) -> Option<Explored> {
-        let mut explored = self.test.spec.survey.map(|_| std::mem::take(&mut self.places.explored))?;
-        explored.hits.extend(strikes::of_hits(history).map(|(_, strike, _)| strike));
-        Some(explored)
+        self.places.explored.hits.extend(strikes::of_hits(history).map(|(_, strike, _)| strike));
+        self.test.spec.survey.map(|_| self.places.explored.clone())
+    }
+
+    /// Returns a warning if some strikes have not hit, after [`Assembly::explored`]. A misspelt name shows in no other way.
+    pub fn missed_strikes(&self) -> Option<String> {
+        let mut missed = strikes::parse(&self.test.spec, &self.system).ok()?;
+        missed.retain(|strike| !self.places.explored.hits.contains(&strike.to_string()));
+        let (first, count) = (missed.first()?.at.place, missed.len());
+        Some(format!(
+            "{count} of the strikes had no effect, because no node reached their places in time; the first: {first}"
+        ))
     }
 
     /// Returns the report on the limits of a program that speaks Maelstrom's protocol; none for other systems. `messages` is

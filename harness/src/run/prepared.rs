@@ -244,6 +244,13 @@ impl PreparedTest {
                  the run; please report this bug"
             ));
         }
+
+        let explored = self.assembly.explored(&history);
+        self.assembly
+            .missed_strikes()
+            .filter(|_| analysis.verdict != Verdict::Invalid)
+            .iter()
+            .for_each(|it| reporter.warning(it));
         Ok(RunResult {
             test: Test { spec: self.assembly.reproducible(&self.faults), ..self.assembly.test.clone() },
             remark: (complete && self.early_violation.is_none())
@@ -255,7 +262,7 @@ impl PreparedTest {
                 .or(stopped.err())
                 .map(|error| self.secrets.masked_error(error)),
             reach: self.assembly.reach(&history, &self.faults, &self.observations),
-            explored: self.assembly.explored(&history),
+            explored,
             observations: std::mem::take(&mut self.observations),
             run_directory: self.run_directory.clone(),
             analysis,

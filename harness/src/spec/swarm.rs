@@ -114,6 +114,9 @@ fn for_strikes(mut args: TestSpec, system: &SystemSpec, seed: u64) -> TestSpec {
                 .is_none_or(|it| it.options.keys().all(|name| history::typed::name(name) != option))
     };
 
+    if is_server && !args.faults.is_written() {
+        args.nemesis_interval.get_or_insert(Duration::from_secs(3));
+    }
     if is_open("rate") && args.rate == DEFAULT_RATE && !args.chosen_defaults.rate {
         args.rate = Rng::new(seed).split("rate of strikes").pick(&RATES).copied().unwrap_or(DEFAULT_RATE);
     }

@@ -64,6 +64,7 @@ impl Registry {
             Some(_) => Ok(Selection::These(Vec::new())),
             None => {
                 let requests = items.iter().map(|item| self.parse(item)).collect::<Result<Vec<_>, _>>()?;
+                super::places::check_together(&requests.concat()).map_err(invalid)?;
                 Ok(Selection::These(normalized(requests.concat())))
             }
         }

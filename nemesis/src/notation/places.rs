@@ -3,7 +3,7 @@
 use super::values;
 use crate::DurationRange;
 use crate::request::Request;
-use history::internal::{HOLD, Trigger};
+use history::internal::{ANY_PLACE, HOLD, Trigger};
 use history::typed;
 use std::time::Duration;
 
@@ -48,6 +48,19 @@ pub fn check(request: &Request) -> Result<(), String> {
         _ if is_hold(request) => Err("a hold needs a place, such as @function:NAME".to_owned()),
         _ => Ok(()),
     }
+}
+
+/// Refuses a list that reads as if a fault followed a certain hold.
+pub fn check_together(requests: &[Request]) -> Result<(), String> {
+    let place = |it: &Request| if let Some(Trigger::Place(at)) = it.when { Some(at.place) } else { None };
+    let named = requests.iter().filter(|it| is_hold(it)).filter_map(place).find(|place| *place != ANY_PLACE);
+    let follower =
+        requests.iter().find(|it| !is_hold(it) && place(it) == Some(ANY_PLACE)).map(|it| &it.intent.kind);
+    named.zip(follower).map_or(Ok(()), |(place, kind)| {
+        Err(format!(
+            "{kind}@held holds a thread at a place of its own; write {kind}:held=150ms:after=100ms@{place}"
+        ))
+    })
 }
 
 pub fn print(request: &Request) -> String {

@@ -1,5 +1,6 @@
 //! What a search can do at a place, and the strike for each action within what a system promises.
 
+use cluster::Roles;
 use history::Rng;
 use history::internal::{HOLD, Kind, PLACES_OF_ROLES, PlaceTrigger};
 use nemesis::Selector;
@@ -32,7 +33,8 @@ pub enum Action {
 #[derive(Debug, Default)]
 pub struct Promise {
     faults: Vec<Intent>,
-    pub nodes: u16,
+    pub roles: Roles,
+    nodes: u16,
     /// The length of the main phase.
     pub milliseconds: u64,
 }
@@ -58,10 +60,10 @@ impl Action {
 }
 
 impl Promise {
-    pub fn new(mut faults: Vec<Intent>, nodes: u16, milliseconds: u64) -> Promise {
+    pub fn new(mut faults: Vec<Intent>, roles: Roles, nodes: u16, milliseconds: u64) -> Promise {
         // A node that is stopped gracefully leaves the place first.
         faults.retain(|fault| fault.variant_name() != "terminate");
-        Promise { faults, nodes, milliseconds }
+        Promise { faults, roles, nodes, milliseconds }
     }
 
     /// Returns the faults that an action may inject.
@@ -107,14 +109,8 @@ impl Promise {
         is_possible && held <= self.holds(intent.of.as_ref()).last().copied()
     }
 
-    /// Draws the strike for an action from a millisecond on. The next fault is about `gap` milliseconds later.
-    pub fn strike(
-        &self,
-        (place, action): (&str, Action),
-        from: u64,
-        gap: u64,
-        rng: &mut Rng,
-    ) -> Option<Strike> {
+    /// Draws the strike for an action from a millisecond on.
+    pub fn strike(&self, (place, action): (&str, Action), from: u64, rng: &mut Rng) -> Option<Strike> {
         let mut intent = match action {
             Action::Hold => Intent::new(describe(&Kind::built_in(HOLD))),
             _ => (*rng.pick(&self.faults_of(action))?).clone(),
@@ -144,8 +140,11 @@ impl Promise {
         let at = PlaceTrigger { held, after, ..PlaceTrigger::named(place)? };
 
         // A node mostly comes back at once, which leaves time for more strikes, and sometimes when it has fallen behind.
-        let lasting =
-            if is_stop && rng.below(4) > 0 { rng.between(1, 100) } else { rng.between(gap / 4, 2 * gap) };
+        let lasting = if is_stop && rng.below(4) > 0 {
+            rng.between(1, 100)
+        } else {
+            rng.between(self.milliseconds / 40, self.milliseconds / 5)
+        };
         Some(
             Strike { from: Duration::from_millis(from), fault: intent.into(), at }
                 .lasting(Duration::from_millis(lasting)),

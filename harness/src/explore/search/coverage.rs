@@ -17,7 +17,7 @@ pub struct Coverage {
     system: String,
     /// For each kind of places, how many were reached, and at how many a fault has struck.
     kinds: Vec<(String, usize, usize)>,
-    /// Those with the most unreached functions first.
+    /// Those first that are much used, but only in part.
     modules: Vec<Module>,
     pairs: usize,
     tries: u32,
@@ -61,7 +61,9 @@ impl Coverage {
         }
         coverage.modules =
             modules.into_iter().map(|(name, it)| Module { name: name.to_owned(), ..it }).collect();
-        coverage.modules.sort_by_key(|module| Reverse(module.never.len()));
+        coverage
+            .modules
+            .sort_by_key(|module| Reverse((module.never.len().min(module.reached), module.never.len())));
         coverage
     }
 

@@ -38,6 +38,8 @@ pub(super) struct Place {
     pub is_own: bool,
     /// The run that has reached it soonest, and the millisecond; `None` if no main phase is known to reach it.
     pub witness: Option<(Arc<Run>, u64)>,
+    /// The node on which that run has reached it.
+    pub node: u16,
     pub tries: [u32; Action::ALL.len()],
 }
 
@@ -76,6 +78,7 @@ impl Ledger {
                     place.is_own = visit.is_own;
                     if place.gains_by(visit) {
                         place.witness = visit.first.map(|(time, _)| (Arc::clone(&run), time));
+                        place.node = visit.first.map_or(0, |(_, node)| node);
                     }
                 }
             }

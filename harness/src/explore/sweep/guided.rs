@@ -47,9 +47,12 @@ impl Guidance {
         let (begun, scope) = (Instant::now(), search::scope(results::combination(test)));
         let spec = TestSpec { strikes: vec![NONE.to_owned()], ..spec };
         let promise_of = |seed| {
-            let (faults, drawn) =
-                Test::from(spec.clone().with_files_read().ok()?).seed(seed).promised().ok()?;
-            Some(Promise::new(faults, drawn.nodes?, drawn.time_limit.as_millis() as u64))
+            let promised =
+                spec.clone().with_files_read().and_then(|spec| Test::from(spec).seed(seed).promised());
+            let (faults, roles, drawn) = promised
+                .inspect_err(|why| listener.warning(&format!("a run gets no strikes: {why}")))
+                .ok()?;
+            Some(Promise::new(faults, roles, drawn.nodes?, drawn.time_limit.as_millis() as u64))
         };
         let aim = self.guide().aim(&scope, spec.seed.unwrap_or_default(), &promise_of);
 

@@ -205,13 +205,22 @@ impl FaultPlanner<'_> {
         let schedule = Schedule { nodes: if system.reports_leader() { nodes } else { 0 }, ..schedule };
 
         // A scenario may list the faults that a bug needs together, and a swarm would seldom keep all of them.
-        let takes_all = self.has_faults_of_scenario() && rng.split("whole scenario").coin(0.6);
+        let takes_all =
+            self.has_faults_of_scenario() && spec.strikes.is_empty() && rng.split("whole scenario").coin(0.6);
         let mut schedule = match spec.swarm && !takes_all {
             // A nemesis file has its own times.
             true if spec.faults.is_written() => schedule.swarm(&support.messages, rng),
             true => schedule.swarm_with_races(&support.messages, !spec.on.properties().is_simulated, rng),
             false => schedule,
         };
+        // Strikes need servers that run and have work.
+        let is_struck = spec.swarm
+            && !spec.strikes.is_empty()
+            && !spec.on.properties().is_simulated
+            && !spec.faults.is_written();
+        if is_struck && (nodes == 1 || rng.split("room for strikes").coin(0.7)) {
+            schedule.order = Order { sparse: true, paced: schedule.order.paced, ..Order::default() };
+        }
         // A swarm may add a fault that needs a leader.
         schedule.retain(|fault| !fault.needs_leader() || system.reports_leader());
         // And it may leave out the partitions of which a tour consists.

@@ -55,7 +55,8 @@ def watch(ip: str, start: int, end: float) -> None:
                 return watch(ip, int(result["compact_revision"]), end)
             for revision in dict.fromkeys(int(event["kv"]["mod_revision"]) for event in result.get("events", [])):
                 if revision != expected:
-                    return print(f"a watch of {ip} from revision {start} got revision {revision} when {expected} was due")
+                    order = "went back" if revision < expected else "has a gap"
+                    return print(f"a watch of {ip} from revision {start} got revision {revision} when {expected} was due, so it {order}")
                 expected += 1
             if time.monotonic() > end:
                 return None

@@ -36,11 +36,17 @@ class Origins(dict):  # type: ignore[type-arg]
 
     def __missing__(self, file: str) -> str:
         is_python = file.startswith((STANDARD, HERE, "<"))
-        origin = self[file] = "library" if "-packages/" in file else "" if is_python else "own"
+        origin = "" if is_python else "own"
+        if "-packages/" in file:
+            # An installed package is the program itself if the command line starts it.
+            started = [os.path.basename(word).partition(".")[0] for word in getattr(sys, "orig_argv", sys.argv)[:4]]
+            origin = "own" if file.rpartition("-packages/")[2].partition("/")[0] in started else "library"
+        self[file] = origin
         return origin
 
 
 def watch() -> None:
+    import atexit
     import ctypes
     import threading
 
@@ -87,8 +93,6 @@ def watch() -> None:
                 reach(code, code.co_firstlineno, code.co_name)
         elif event == "c_return" and origins[frame.f_code.co_filename] == "own":
             reach(frame.f_code, frame.f_lineno or 0, "")
-
-    import atexit
 
     # The names that the hook uses vanish while the interpreter ends.
     atexit.register(sys.setprofile, None)
