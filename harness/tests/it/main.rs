@@ -53,6 +53,7 @@ mod remote_engines;
 mod requests;
 mod runs;
 mod scenarios;
+mod search;
 mod secrets;
 mod serve;
 mod simulated;

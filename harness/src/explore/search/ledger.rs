@@ -83,7 +83,7 @@ impl Ledger {
                 }
             }
             Record::Tried { scope, seed, pairs, missed } => {
-                self.last_seed = self.last_seed.max(*seed);
+                self.last_seed = self.last_seed.max(*seed % (u64::MAX / 2));
                 let places = &mut self.scope(scope).places;
                 pairs.iter().for_each(|(name, action)| {
                     places.entry(name.clone()).or_default().tries[*action as usize] += 1

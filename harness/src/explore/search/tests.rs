@@ -1,1 +1,133 @@
+use super::actions::Action;
+use super::coverage::{self, Coverage};
+use super::*;
+use cluster::Roles;
+use linux::virtual_time::internal::{Catalogued, Survey, Visit};
+use nemesis::internal::{Registry, Strike};
 
+/// The only run that reaches the place `rename:rare`.
+const RARE_SEED: u64 = 1;
+
+fn promise(faults: &str, nodes: u16) -> Promise {
+    let faults = faults.split(',').flat_map(|fault| Registry::default().parse(fault).unwrap());
+    Promise::new(faults.map(|it| it.intent).collect(), Roles::default(), nodes, 10_000)
+}
+
+fn parsed(text: &str) -> Strike {
+    Strike::parse(text, &Registry::default()).unwrap()
+}
+
+/// A program of which each run reaches all functions but one, and as many in a library. `build` is the digest of the first.
+struct Program {
+    functions: u32,
+    build: u32,
+}
+
+impl Program {
+    fn run(&self, aim: &Aim) -> Explored {
+        let mut survey = Survey::default();
+        let function = |digest| Catalogued { module: "db".to_owned(), digest };
+        survey.add_function("db", "<unused>", function(0));
+        for number in 0..self.functions {
+            survey.add_function(
+                "db",
+                &format!("own{number}"),
+                function(if number == 0 { self.build } else { 0 }),
+            );
+            for (name, is_own) in [("own", true), ("library", false)] {
+                survey
+                    .places
+                    .insert(format!("function:{name}{number}"), Visit { is_own, first: Some((5, 1)) });
+            }
+        }
+        survey.places.extend(
+            (aim.seed == RARE_SEED)
+                .then(|| ("rename:rare".to_owned(), Visit { is_own: true, first: Some((7_000, 1)) })),
+        );
+
+        let hits =
+            aim.strikes.iter().filter(|it| *it != NONE && survey.places.contains_key(parsed(it).at.place));
+        Explored { hits: hits.cloned().collect(), survey }
+    }
+
+    fn search(&self, corpus: &[Record], runs: u64) -> Vec<Record> {
+        let mut guide = Guide::new(Ledger::of(corpus));
+        let seeds = (guide.ledger.last_seed + 1..).take(runs as usize);
+        let run = |seed| {
+            let aim = guide.aim("db", seed, &|_| Some(promise("kill", 1)));
+            guide.learn(("db", "db"), &aim, Some(self.run(&aim)), 1.0)
+        };
+        seeds.flat_map(run).collect()
+    }
+}
+
+fn pairs(records: &[Record]) -> Vec<&(String, Action)> {
+    records
+        .iter()
+        .flat_map(|it| if let Record::Tried { pairs, .. } = it { &pairs[..] } else { &[] })
+        .collect()
+}
+
+#[test]
+fn a_second_search_repeats_no_pair_and_begins_with_what_has_changed() {
+    let first = Program { functions: 600, build: 1 }.search(&[], 8);
+    let second = Program { functions: 600, build: 1 }.search(&first, 8);
+    let both = [pairs(&first), pairs(&second)].concat();
+    assert!(pairs(&second).len() > 50 && BTreeSet::from_iter(&both).len() == both.len());
+    assert!(both.iter().all(|(place, _)| !place.contains("library")));
+
+    let third = Program { functions: 600, build: 2 }.search(&[first, second].concat(), 5);
+    assert_eq!(pairs(&third)[0].0, "function:own0");
+}
+
+#[test]
+fn each_pair_gets_its_turn_also_at_a_place_that_only_one_seed_reaches() {
+    let records = Program { functions: 5, build: 1 }.search(&[], 60);
+    let count = |part| {
+        BTreeSet::from_iter(pairs(&records).into_iter().filter(|(place, _)| place.contains(part))).len()
+    };
+    assert_eq!(["own", "rare", "library"].map(count), [15, 4, 15]);
+
+    let coverage = Coverage::of(&Ledger::of(&records), "db");
+    assert!(coverage.text().contains("1 of 6 in db, such as <unused>"), "{}", coverage.text());
+    assert!(coverage::page(&[coverage]).contains("<code>&lt;unused&gt;</code>"));
+}
+
+#[test]
+fn strikes_stay_within_the_promise() {
+    let (promise, mut rng) = (promise("crash:lost:n3,partition:isolate:one", 3), Rng::new(1));
+    let all =
+        Action::ALL.repeat(30).into_iter().filter_map(|it| promise.strike(("sync:save", it), 0, &mut rng));
+    let mut faults = BTreeSet::new();
+    for strike in all {
+        assert!(promise.covers(&strike) && strike.at.held.is_none_or(|it| it.as_millis() <= 50), "{strike}");
+        faults.insert(Registry::default().print(&strike.fault.intent.into()));
+    }
+    assert_eq!(Vec::from_iter(faults), ["crash:lost:n3", "hold", "partition:isolate:one"]);
+
+    for other in ["kill:n3", "crash:torn:n3", "crash:lost", "hold:for=1s"] {
+        assert!(!promise.covers(&parsed(&format!("1s:{other}@sync:save"))), "{other}");
+    }
+}
+
+#[test]
+fn a_corpus_is_read_whole_or_not_at_all() {
+    let (program, directory) = (Program { functions: 3, build: 1 }, tempfile::tempdir().unwrap());
+    let records = program.search(&[], 4);
+    corpus::write(directory.path(), "a", &Vec::from_iter(&records)).unwrap();
+    let text = crate::store::files::read_text(directory.path(), "a.corpus.jsonl").unwrap();
+    assert_eq!(corpus::parse(&format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap(), records);
+    assert!((0..text.len() - 1).all(|end| corpus::parse(&text[..end]).is_err()));
+
+    // Damage that leaves valid records must not end a search.
+    let (mut rng, mut readable) = (Rng::new(1), 0);
+    for _ in 0..tiers::scaled(200, 20_000) {
+        let (at, mut damaged) = (rng.below(text.len() as u64) as usize, text.clone());
+        damaged.replace_range(at..=at, rng.pick(&["", ",", "@", "x", "18446744073709551615"]).unwrap());
+        if let Ok(records) = corpus::parse(&damaged) {
+            program.search(&records, 3);
+            readable += 1;
+        }
+    }
+    assert!(readable > 20);
+}

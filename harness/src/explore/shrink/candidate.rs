@@ -183,6 +183,7 @@ mod tests {
             history::Fault::Cut { shape: "halves".to_owned(), links: vec![link(1, 2), link(1, 5), replies] };
         let kill = history::Fault::Kill { nodes: vec![NodeId(4)] };
         Candidate {
+            strikes: Vec::new(),
             seed: 1,
             nodes: 5,
             clients: 10,

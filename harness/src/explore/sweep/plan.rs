@@ -162,7 +162,6 @@ impl SweepPlan {
                 .saturating_mul(rate)
                 .saturating_mul(self.shard.1)
                 .min(MOST_TESTS / specs.len().max(1) as u64);
-            let last_seed = last_seed % (u64::MAX / 2);
             self.suite.seeds = format!("{}-{}", last_seed + 1, last_seed + count);
         }
         self.search =

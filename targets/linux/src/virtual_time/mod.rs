@@ -64,7 +64,7 @@ pub mod internal {
     #[cfg(not(target_arch = "x86_64"))]
     pub use super::unsupported::{Disks, World};
     #[cfg(target_arch = "x86_64")]
-    pub use super::{disks::Disks, world::World};
+    pub use super::{code::list_functions, disks::Disks, world::World};
     pub use crate::world_mark::is_inside;
 }
 

@@ -62,6 +62,17 @@ fn section(elf: &Elf<'_>, name: &str) -> Option<(u64, Range<usize>)> {
     (length > 0).then(|| (section.address(), offset..offset + length))
 }
 
+/// Returns the name and the location of each function of a program, for the fuzzer.
+pub fn list_functions(file: &File) -> Vec<(String, String)> {
+    let Some(image) = Image::read(file, "", "") else { return Vec::new() };
+    image
+        .functions
+        .iter()
+        .enumerate()
+        .map(|(number, it)| (image.name_of(number).to_owned(), image.location(it.addresses.start)))
+        .collect()
+}
+
 impl Image {
     /// Reads the file with this path, which the program with the path `program` has mapped. `None` if it lists no code.
     #[expect(unsafe_code, reason = "mmap(2): programs can have gigabytes of debugging information")]

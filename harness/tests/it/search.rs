@@ -1,0 +1,234 @@
+//! `tribunal search`, and faults at places.
+
+use crate::applications::Project;
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+const RACES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/races");
+const IN_C: &str = "cc -g -pthread sets.c -o server";
+const IN_PYTHON: &str = "ln -s sets.py server";
+const BUILDS: [&str; 4] = [
+    IN_C,
+    IN_PYTHON,
+    "go build -o server '-ldflags=-s -w' sets.go",
+    "rustc -g --edition 2024 sets.rs -o server",
+];
+
+fn shell(project: &Project, line: &str) {
+    assert!(
+        Command::new("sh")
+            .args(["-ec", line])
+            .current_dir(project.path(""))
+            .status()
+            .is_ok_and(|it| it.success()),
+        "{line}"
+    );
+}
+
+fn sets(build: &str) -> Project {
+    let project = Project::votes("");
+    shell(&project, &format!("cp '{RACES}'/sets.* . && {build}"));
+    project
+}
+
+/// Returns the directories in a store that begin so, the oldest first.
+fn listed(directory: PathBuf, beginning: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let mut all = Vec::from_iter(
+        entries.filter(|it| it.file_name().to_string_lossy().starts_with(beginning)).map(|it| it.path()),
+    );
+    all.sort();
+    all
+}
+
+fn history(project: &Project) -> String {
+    fs::read_to_string(project.path("store/latest/history.jsonl")).expect("the run has a history")
+}
+
+/// Returns what follows a label in a summary.
+fn after<'t>(text: &'t str, label: &str) -> &'t str {
+    text.lines()
+        .find_map(|line| Some(line.split_once(label)?.1.trim()))
+        .unwrap_or_else(|| panic!("{label}: {text}"))
+}
+
+#[test]
+fn shards_of_a_search_of_a_protocol_are_merged_into_a_corpus_that_outlasts_damage() {
+    let project = Project::votes("");
+    let search = |options: &str| {
+        project.expect(0, &format!("search raft --jobs 1 {options} -- --nodes 3 --rate 20 --time-limit 4s"))
+    };
+    let strikes =
+        |out: &str| -> u32 { after(out, "an action, in").split(' ').next().unwrap().parse().unwrap() };
+    let parts =
+        [1, 2].map(|part| strikes(&search(&format!("--seeds 12 --shard {part}/2 --corpus {part}")).out));
+    assert!(parts.iter().all(|count| *count > 0), "{parts:?}");
+
+    let [first, second] = &Vec::from_iter(
+        listed(project.path("store"), "sweep-").iter().map(|it| it.display().to_string()),
+    )[..] else {
+        panic!()
+    };
+    assert!(
+        project
+            .expect(2, &format!("merge {first} --corpus both"))
+            .transcript()
+            .contains("1 part has no result")
+    );
+    let merged = project.expect(0, &format!("merge {first} {second} --corpus both")).out;
+    assert!(
+        strikes(&merged) == parts[0] + parts[1] && after(&merged, "struck:").contains("leader"),
+        "{merged}"
+    );
+    assert!(
+        project
+            .expect(254, &format!("sweep --resume {first}"))
+            .transcript()
+            .contains("tribunal search --resume")
+    );
+
+    fs::write(&listed(project.path("both"), "")[0], "{\"tribunal_corpus\":1,\"records\":1}\n{\"tri").unwrap();
+    let again = search("--seeds 1 --corpus both");
+    assert!(
+        again.transcript().contains("line 2 is damaged") && strikes(&again.out) == parts[1],
+        "{}",
+        again.transcript()
+    );
+}
+
+#[test]
+fn a_strike_hits_a_protocol_in_its_role_and_is_refused_where_it_cannot() {
+    let project = Project::votes("");
+    let test = |code, strike: &str| {
+        project
+            .expect(
+                code,
+                &format!(
+                    "test raft --on sim --seed 1 --rate 20 --time-limit 4s --nemesis none --strike {strike}"
+                ),
+            )
+            .transcript()
+    };
+    assert!(test(0, "2s:crash@leader:disk-sync").contains("VALID under crash"));
+    assert!(
+        test(0, "2s:crash@follower:apend")
+            .contains("no node reached their places in time; the first: follower:apend")
+    );
+    assert!(test(254, "2s:crash@function:main").contains("a server with a definition"));
+    assert!(
+        project
+            .expect(254, "search raft -- --on local")
+            .transcript()
+            .contains("only the simulator has places")
+    );
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces, Go and Python"]
+fn a_hold_shows_a_race_in_each_language_and_changes_nothing_before_it() {
+    for (build, file) in BUILDS.into_iter().zip(["c", "py", "go", "rs"]) {
+        let project = sets(build);
+        let test = |code, strikes: &str| {
+            let options = "--on sim --seed 1 --set program=./server --set bug=race --rate 20 --time-limit 2s --nemesis none";
+            project.expect(code, &format!("test sets.toml {options} --strike {strikes}"));
+            history(&project)
+        };
+
+        let calm = test(0, "none");
+        assert!(test(0, "0s:hold:nth=60000@function:encode,0s:kill@sync:absent") == calm, "{build}");
+        let struck = test(1, "1s:hold:for=400ms@function:encode");
+        let (_, first) = calm.lines().zip(struck.lines()).find(|(one, other)| one != other).unwrap();
+        assert!(
+            first.contains("\"hold\"") && struck.contains(&format!("encode (sets.{file}:")),
+            "{build}: {first}"
+        );
+    }
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_library_a_log_and_an_assertion_have_places_and_a_program_keeps_its_own_traps() {
+    let project = Project::votes(
+        "name = 'a'\nnodes = 1\nprocess = [{ name = 'a', start = ['./a.out'] }]\ncheck = [{ name = 'time passes', suite = ['sleep', '2'] }]",
+    );
+    project.write("a.c", include_str!("search/library.c"));
+    shell(&project, "cc -shared -fPIC -s -DLIBRARY a.c -o libtwice.so && cc a.c ./libtwice.so");
+
+    let places = ["function:twice", "log:round-is-over", "assertion:it-goes-on"];
+    let strikes = places.map(|place| format!("0s:hold:nth=3:for=20ms@{place}")).join(",");
+    project.expect(0, &format!("test app.toml --on sim --time-limit 2s --nemesis none --strike {strikes}"));
+    assert!(
+        places.iter().all(|place| history(&project).contains(&format!("held for 20 ms at {place}"))),
+        "{}",
+        history(&project)
+    );
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn faults_of_a_list_wait_for_places_and_a_call_fails_at_its_own() {
+    let project = sets(IN_C);
+    let test = "test sets.toml --on sim --seed 1 --set program=./server --rate 20 --time-limit 8s";
+    project.expect(0, &format!("{test} --nemesis hold,kill@held,crash@rename:checkpoint,sparse"));
+    assert!(history(&project).contains("n1 has reached rename:checkpoint (sets.c:"));
+
+    project.expect(
+        0,
+        &format!("{test} --nemesis none --strike 1s:disk:sync-errors:lasting=25ms@sync:checkpoint"),
+    );
+    assert!(history(&project).contains("SIGABRT"), "{}", history(&project));
+}
+
+/// Returns the summary of a search that finds a bug.
+fn found(project: &Project, bug: &str, options: &str) -> String {
+    let line = format!(
+        "search sets.toml --fail-fast --jobs 1 --seeds 300 {options} -- --set program=./server --set bug={bug}"
+    );
+    project.expect(1, &line.replace("  ", " ")).out
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_search_finds_a_race_in_a_stripped_server_and_its_run_repeats_without_the_survey() {
+    let project = sets("cc -s -pthread sets.c -o server");
+    let summary = found(&project, "race", "--no-shrink");
+    let replayed = project.expect(1, &format!("replay {}", after(&summary, "stored in:")));
+    assert!(replayed.out.contains("the history is the same, event for event"), "{}", replayed.out);
+    assert!(
+        after(&summary, "struck:").contains("sync") && project.path(after(&summary, "page:")).is_file(),
+        "{summary}"
+    );
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_shrunk_run_keeps_the_strike_that_decides() {
+    let project = sets(IN_C);
+    let strikes = "0s:hold:for=20ms@function:seal,500ms:hold:for=400ms@function:encode,1200ms:kill:lasting=10ms@sync:commit";
+    let options =
+        "--on sim --seed 1 --set program=./server --set bug=race --rate 10 --time-limit 2s --nemesis none";
+    project.expect(1, &format!("test sets.toml {options} --strike {strikes}"));
+
+    let shrunk = project.expect(1, "shrink store/latest").out;
+    assert!(after(&shrunk, "left after").ends_with("s; hold at function:encode"), "{shrunk}");
+    project.expect(1, &format!("replay {} --trust", after(&shrunk, "portable:").split(' ').next().unwrap()));
+}
+
+#[test]
+#[ignore = "soak: twelve searches, and four of sound servers"]
+fn soak_a_search_finds_each_bug_of_the_small_servers_and_none_in_their_sound_twins() {
+    for build in BUILDS {
+        let project = sets(build);
+        for bug in ["race", "group-commit", "checkpoint"] {
+            assert!(found(&project, bug, "--no-shrink").contains("set: lost element"), "{build}: {bug}");
+        }
+        let sound = project
+            .command("search sets.toml --json --seeds 100 -- --set program=./server")
+            .output()
+            .unwrap();
+        let verdicts = serde_json::Deserializer::from_slice(&sound.stdout).into_iter::<Value>();
+        assert_eq!(verdicts.flatten().filter(|it| it["verdict"] == "valid").count(), 100, "{build}");
+    }
+}
