@@ -8,7 +8,7 @@ use std::process::Command;
 
 const RACES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/races");
 const IN_C: &str = "cc -g -pthread sets.c -o server";
-const IN_PYTHON: &str = "ln -s sets.py server";
+const IN_PYTHON: &str = r#"printf '#!/bin/sh\nexec ./sets.py "$@"' > server && chmod +x server"#;
 const BUILDS: [&str; 4] = [
     IN_C,
     IN_PYTHON,
@@ -158,7 +158,10 @@ fn a_library_a_log_and_an_assertion_have_places_and_a_program_keeps_its_own_trap
 
     let places = ["function:twice", "log:round-is-over", "assertion:it-goes-on"];
     let strikes = places.map(|place| format!("0s:hold:nth=3:for=20ms@{place}")).join(",");
-    project.expect(0, &format!("test app.toml --on sim --time-limit 2s --nemesis none --strike {strikes}"));
+    // It has no clients, so the verdict is unknown.
+    let ended = project
+        .expect(2, &format!("test app.toml --on sim --time-limit 2s --nemesis none --strike {strikes}"));
+    assert!(ended.out.contains("no unexpected exits"), "{}", ended.out);
     assert!(
         places.iter().all(|place| history(&project).contains(&format!("held for 20 ms at {place}"))),
         "{}",
@@ -203,8 +206,8 @@ fn a_search_finds_a_race_in_a_stripped_server_and_its_run_repeats_without_the_su
 }
 
 #[test]
-#[ignore = "real: needs ptrace and namespaces"]
-fn a_shrunk_run_keeps_the_strike_that_decides() {
+#[ignore = "soak: shrinking takes a minute"]
+fn soak_a_shrunk_run_keeps_the_strike_that_decides() {
     let project = sets(IN_C);
     let strikes = "0s:hold:for=20ms@function:seal,500ms:hold:for=400ms@function:encode,1200ms:kill:lasting=10ms@sync:commit";
     let options =

@@ -46,7 +46,7 @@ impl Checker for BoundedLoss {
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Call, Key, NodeId, Outcome, ProcessId, Reply};
+    use history::{Call, Evidence, Key, NodeId, Outcome, ProcessId, Reply, Value};
 
     #[test]
     fn only_what_was_acknowledged_shortly_before_a_stop_may_be_lost() {
@@ -54,7 +54,7 @@ mod tests {
             let (process, node, key) = (ProcessId(0), NodeId(1), Key(0));
             let fault = Box::new(Fault::Crash { nodes: vec![node], unsynced: None });
             let mut events = [
-                (1_000, Event::Invoke { process, node, call: Call::Add { key, value: 7 } }),
+                (1_000, Event::Invoke { process, node, call: Call::Add { key, value: Value(7) } }),
                 (1_100, Event::Complete { process, outcome: Outcome::Ok(Reply::Done) }),
                 (stopped_at, Event::Inject(fault.clone())),
                 (stopped_at + 5, Event::Injected { fault, result: Box::new(result) }),
@@ -71,7 +71,7 @@ mod tests {
         };
 
         let is_valid = [990, 998, 1_050, 2_100, 2_101]
-            .map(|at| verdict(at, Injection::Installed(String::new())) == Verdict::Valid);
+            .map(|at| verdict(at, Injection::Installed(Evidence(String::new()))) == Verdict::Valid);
         assert_eq!(is_valid, [false, true, true, true, false]);
         assert_eq!(verdict(1_500, Injection::Skipped(String::new())), Verdict::Invalid);
     }
