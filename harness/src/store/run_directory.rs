@@ -350,10 +350,10 @@ impl RunDirectory {
     /// Adds steps to `plan.json`.
     pub(crate) fn extend_plan(&self, steps: &[nemesis::internal::Step]) -> Result<(), HarnessError> {
         let path = self.path.join(PLAN_FILE);
-        let read = files::read(&self.path, PLAN_FILE)
-            .and_then(|bytes| Ok(serde_json::from_slice::<nemesis::Plan>(&bytes)?));
-        let mut plan =
-            Plan::from(read.map_err(|error| HarnessError::new(format!("read {}", path.display()), error))?);
+        let read = files::read_text(&self.path, PLAN_FILE).map_err(|error| error.to_string());
+        let mut plan = read
+            .and_then(|text| Plan::read_stored(&text))
+            .map_err(|why| HarnessError::new(format!("read {}", path.display()), why))?;
 
         plan.0.extend_from_slice(steps);
         plan.0.sort_by_key(|step| step.at);

@@ -6,7 +6,7 @@ use crate::notation::Registry;
 use crate::plan::{Action, Plan, Step};
 use crate::request::Request;
 use crate::{Intent, PlanStep};
-use history::internal::{Fault, Kind};
+use history::internal::{Fault, Kind, Trigger};
 use history::{Rng, Time, typed};
 use serde::de::{Deserializer, Error as _};
 use serde::{Deserialize, Serialize, Serializer};
@@ -44,14 +44,29 @@ impl Plan {
     /// # Errors
     /// If the plan is invalid: with the number of the step, its line, and the reason.
     pub fn read(text: &str, registry: &Registry, nodes: u16, rng: Rng) -> Result<Plan, String> {
+        Plan::read_by(Reader { registry, nodes: Some(nodes), rng }, text)
+    }
+
+    /// Parses the plan that a run has written, without its definition.
+    ///
+    /// # Errors
+    /// Those of [`Plan::read`].
+    pub fn read_stored(text: &str) -> Result<Plan, String> {
+        Plan::read_by(
+            Reader { registry: &Registry::of_any_definition(), nodes: None, rng: Rng::new(0) },
+            text,
+        )
+    }
+
+    fn read_by(reader: Reader<'_>, text: &str) -> Result<Plan, String> {
+        let registry = reader.registry;
         let step = |written| match written {
             Written::Step(step) => step,
             Written::Object(old) => {
                 Step { when: old.when.map(|event| registry.trigger(event.into())), ..(&old).into() }
             }
         };
-        let steps = Reader { registry, nodes: Some(nodes), rng }.read(text)?;
-        Ok(Plan(steps.into_iter().map(step).collect()))
+        Ok(Plan(reader.read(text)?.into_iter().map(step).collect()))
     }
 
     /// Returns the text of the plan, with a line for each step.
@@ -202,11 +217,17 @@ impl Serialize for Step {
 
 // The released types read both spellings, and write the one with which they were released.
 
-impl From<Written> for PlanStep {
-    fn from(written: Written) -> PlanStep {
+impl TryFrom<Written> for PlanStep {
+    type Error = String;
+
+    fn try_from(written: Written) -> Result<PlanStep, String> {
         match written {
-            Written::Step(step) => (&step).into(),
-            Written::Object(step) => step,
+            Written::Step(Step { when: Some(Trigger::Place(at)), .. }) => Err(format!(
+                "this type cannot hold a step that waits for the place {}; pass the file by `Faults::read_plan`",
+                at.place
+            )),
+            Written::Step(step) => Ok((&step).into()),
+            Written::Object(step) => Ok(step),
         }
     }
 }
@@ -219,14 +240,14 @@ impl crate::Plan {
     pub fn read(text: &str, nodes: u16) -> Result<crate::Plan, String> {
         let reader =
             Reader { registry: &Registry::of_any_definition(), nodes: Some(nodes), rng: Rng::new(0) };
-        Ok(crate::Plan(reader.read(text)?.into_iter().map(PlanStep::from).collect()))
+        Ok(crate::Plan(reader.read(text)?.into_iter().map(PlanStep::try_from).collect::<Result<_, _>>()?))
     }
 }
 
 impl<'de> Deserialize<'de> for PlanStep {
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<PlanStep, D::Error> {
         let mut reader = Reader { registry: &Registry::of_any_definition(), nodes: None, rng: Rng::new(0) };
-        reader.step(Vec::deserialize(input)?).map(PlanStep::from).map_err(D::Error::custom)
+        reader.step(Vec::deserialize(input)?).and_then(PlanStep::try_from).map_err(D::Error::custom)
     }
 }
 
@@ -264,7 +285,8 @@ mod tests {
 
     #[test]
     fn a_drawn_plan_is_read_back_unchanged_also_through_the_released_type() {
-        let mut faults: Vec<Request> = FAULT_TYPES.iter().map(Request::any).collect();
+        let mut faults: Vec<Request> =
+            FAULT_TYPES.iter().filter(|it| it.name != "hold").map(Request::any).collect();
         for fault in
             ["upgrade", "kill@saved", "partition:flap", "partition:clients/app", "pause@received:vote"]
         {
@@ -279,6 +301,13 @@ mod tests {
             let released = crate::Plan::read(&plan.to_json(), 5).unwrap();
             assert_eq!(read(&serde_json::to_string(&released).unwrap()), Ok(plan));
         }
+    }
+
+    #[test]
+    fn a_stored_plan_keeps_its_places_and_the_released_type_refuses_them() {
+        let plan = read(r#"[["1s", "hold"], ["2s", "upgrade:held=5ms@function:db::save"]]"#).unwrap();
+        assert_eq!(Plan::read_stored(&plan.to_json()).as_ref(), Ok(&plan));
+        assert!(crate::Plan::read(&plan.to_json(), 5).unwrap_err().contains("waits for the place"));
     }
 
     #[test]
