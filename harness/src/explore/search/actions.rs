@@ -129,7 +129,9 @@ impl Promise {
             intent = intent.of(Selector::All);
         }
 
-        let hold = *rng.pick(self.holds(intent.of.as_ref()))?;
+        // Before a stop, the other threads need time to store what they have seen.
+        let hold =
+            *rng.pick(&self.holds(intent.of.as_ref())[usize::from(action == Action::StopDuringHold)..])?;
         let (held, after) = match action {
             Action::Hold | Action::Administer => (Some(hold), None),
             Action::StopDuringHold => (Some(hold), Some(hold * 9 / 10)),
@@ -140,7 +142,7 @@ impl Promise {
         let at = PlaceTrigger { held, after, ..PlaceTrigger::named(place)? };
 
         // A node mostly comes back at once, which leaves time for more strikes, and sometimes when it has fallen behind.
-        let lasting = if is_stop && rng.below(4) > 0 {
+        let lasting = if is_stop && rng.below(8) > 0 {
             rng.between(1, 100)
         } else {
             rng.between(self.milliseconds / 40, self.milliseconds / 5)

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The numbers of faults and of plain holds that a run can have. Systems differ in how long they take to recover. A hold costs
 /// nothing, but many leave a system little time to work.
-const MIXES: [(u64, u64); 6] = [(1, 100), (5, 50), (5, 12), (10, 12), (16, 4), (16, 24)];
+const MIXES: [(u64, u64); 6] = [(1, 100), (6, 50), (12, 12), (24, 4), (24, 24), (32, 4)];
 /// The share of libraries once all own pairs were tried. They have more code than a program, and more users who have tested it.
 const SHARE_OF_LIBRARIES: f64 = 0.15;
 /// How much more often those functions get their turn that each request passes. Threads meet there, and a strike there is sure to hit.
@@ -42,9 +42,14 @@ struct Queue<'l> {
 
 impl<'l> Queue<'l> {
     fn add(&mut self, pair @ (name, place, action): Pair<'l>, is_changed: bool, roles: &'l Roles) {
+        // A plain hold is often followed by some stop anyway, so a stop that aims at that can wait.
         let tries = place.tries[action as usize];
         let (rank, class) = (
-            if tries == 0 && is_changed { 0 } else { tries + 1 },
+            if tries == 0 && is_changed {
+                0
+            } else {
+                2 * tries + 1 + u32::from(action == Action::StopAfterHold)
+            },
             (name.split(':').next().unwrap_or_default(), place.is_steady(), roles.of(NodeId(place.node))),
         );
         let ranks = if place.is_own { &mut self.own } else { &mut self.libraries };
@@ -54,7 +59,7 @@ impl<'l> Queue<'l> {
     /// Takes one of the most urgent pairs. A small class gets more than its share, or a few renames would wait for thousands of
     /// functions.
     fn take(&mut self, rng: &mut Rng) -> Option<Pair<'l>> {
-        let has_untried = self.own.first_key_value().is_some_and(|(rank, _)| *rank <= 1);
+        let has_untried = self.own.first_key_value().is_some_and(|(rank, _)| *rank <= 2);
         let is_library = !has_untried && !self.libraries.is_empty() && rng.coin(SHARE_OF_LIBRARIES);
         let mut classes = if is_library { &mut self.libraries } else { &mut self.own }.first_entry()?;
 
@@ -105,7 +110,7 @@ impl Aim {
         let first = if rng.coin(0.25) { holds.take(rng) } else { None }
             .or_else(|| faults.take(rng))
             .or_else(|| holds.take(rng))?;
-        if let Some((run, time)) = first.1.witness.as_ref().filter(|_| !first.1.is_steady() && rng.coin(0.7))
+        if let Some((run, time)) = first.1.witness.as_ref().filter(|_| !first.1.is_steady() && rng.coin(0.5))
         {
             promise = promise_of(run.seed)?;
             let earlier =

@@ -131,3 +131,13 @@ fn a_corpus_is_read_whole_or_not_at_all() {
     }
     assert!(readable > 20);
 }
+
+#[test]
+fn a_corpus_of_the_format_1_is_read() {
+    let text = r#"{"tribunal_corpus":1,"records":3}
+        {"functions":{"system":"db","file":"db","changes":{"save":{"module":"db","digest":7},"old":null}}}
+        {"reached":{"system":"db","scope":"db","run":{"seed":1,"strikes":[]},"places":{"function:save":{"is_own":true,"first":[9,1]}}}}
+        {"tried":{"scope":"db","seed":2,"pairs":[["function:save","stop-during-hold"]],"missed":"log:full"}}"#;
+    let summary = Coverage::of(&Ledger::of(&corpus::parse(text).unwrap()), "db").text();
+    assert!(summary.contains("function 1 of 1") && summary.contains("1 of its own 1"), "{summary}");
+}
