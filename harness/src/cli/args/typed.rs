@@ -7,7 +7,7 @@ use std::any::TypeId;
 use std::ffi::OsString;
 
 /// The options whose values are names or lists of names, besides those that list their possible values.
-const NAMES: [&str; 7] = ["bug", "concurrency", "expect", "format", "key_dist", "nemesis", "verdict"];
+const NAMES: [&str; 6] = ["bug", "concurrency", "expect", "format", "key_dist", "verdict"];
 /// The options that can be repeated, with the separator by which their values are joined.
 const LISTS: [(&str, &str); 2] = [("nemesis", ","), ("compose", ":")];
 
@@ -130,6 +130,7 @@ fn value(arg: &Arg, text: &str) -> String {
         }
         "workload" => text.split(',').map(known).collect::<Vec<_>>().join(","),
         "concurrency" | "seeds" if typed::whole_number(text).is_some() => number(text),
+        "nemesis" => Vec::from_iter(text.split(',').map(fault)).join(","),
         id if NAMES.contains(&id) || !arg.get_possible_values().is_empty() => names(text),
         _ if integers.iter().any(|integer| arg.get_value_parser().type_id() == *integer) => number(text),
         _ => text.to_owned(),
@@ -138,6 +139,14 @@ fn value(arg: &Arg, text: &str) -> String {
 
 fn number(text: &str) -> String {
     typed::whole_number(text).map_or_else(|| text.to_owned(), |number| number.to_string())
+}
+
+/// Returns a fault in normal form. The name of a place is spelt as its program spells it.
+fn fault(text: &str) -> String {
+    let place = text.split_once('@').and_then(|(_, trigger)| trigger.split_once(':'));
+    let place = place.filter(|(kind, _)| history::internal::PLACES_IN_CODE.contains(&&*typed::name(kind)));
+    let name = place.map_or("", |(_, name)| name);
+    names(&text[..text.len() - name.len()]) + name
 }
 
 /// Returns a name in normal form, or each name in a list such as `Kill:Primaries, pause@new_leader`.
@@ -162,6 +171,10 @@ mod tests {
     #[test]
     fn names_numbers_and_habits_of_jepsen_are_understood() {
         for (typed, exact) in [
+            (
+                "test a --nemesis Kill@Function:WAL::save_all,Pause",
+                "test a --nemesis kill@function:WAL::save_all,pause",
+            ),
             (
                 "test Raft --on SIM -w lin-kv --expect :Linearizable",
                 "test raft --on sim --workload lin-kv --expect linearizable",
