@@ -1,0 +1,71 @@
+name: Tribunal search
+description: Installs Tribunal, searches a system for bugs in the simulator, and keeps the corpus for the next search
+inputs:
+  system:
+    description: The path of a definition, or the name of a built-in system
+    required: true
+  release:
+    description: The tag of the release that has Tribunal's package
+    required: true
+  repository:
+    description: The repository of that release
+    default: ${{ github.repository }}
+  token:
+    description: A token that may read that release
+    default: ${{ github.token }}
+  time-budget:
+    description: How long to search
+    default: 10m
+  name:
+    description: The name of the corpus and of the artefact; each search of a workflow needs its own
+    default: search
+runs:
+  using: composite
+  steps:
+    - name: Install Tribunal
+      shell: bash
+      env:
+        GH_TOKEN: ${{ inputs.token }}
+        GH_REPO: ${{ inputs.repository }}
+        RELEASE: ${{ inputs.release }}
+      run: |
+        package=$RUNNER_TEMP/tribunal.deb
+        gh release download "$RELEASE" --pattern "tribunal_*_$(dpkg --print-architecture).deb" --output "$package" --clobber
+        dpkg-deb --extract "$package" "$RUNNER_TEMP/tribunal"
+        echo "$RUNNER_TEMP/tribunal/usr/bin" >>"$GITHUB_PATH"
+
+    # A runner of your own outlasts the job, so its settings are left alone.
+    - name: Allow the namespaces of the simulator
+      if: runner.environment == 'github-hosted' && !job.container.id
+      shell: bash
+      run: sudo sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
+
+    - id: corpus
+      uses: actions/cache/restore@v4
+      with:
+        path: store/corpus/${{ inputs.name }}
+        key: tribunal/${{ inputs.name }}/${{ github.run_id }}-${{ github.run_attempt }}
+        restore-keys: tribunal/${{ inputs.name }}/
+
+    - name: Search
+      shell: bash
+      env:
+        SYSTEM: ${{ inputs.system }}
+        BUDGET: ${{ inputs.time-budget }}
+        NAME: ${{ inputs.name }}
+      run: tribunal search "$SYSTEM" --time-budget "$BUDGET" --corpus "store/corpus/$NAME" --store "store/searches/$NAME"
+
+    # A search that has found a bug has learned something too.
+    - if: always() && steps.corpus.outcome == 'success'
+      uses: actions/cache/save@v4
+      with:
+        path: store/corpus/${{ inputs.name }}
+        key: ${{ steps.corpus.outputs.cache-primary-key }}
+
+    - if: failure()
+      uses: actions/upload-artifact@v4
+      with:
+        name: ${{ inputs.name }}
+        path: |
+          store/searches/${{ inputs.name }}
+          !store/searches/**/latest/**
