@@ -200,7 +200,9 @@ impl Turn<'_> {
             }
 
             let Some((time, longest)) = examinations.next_if(|(time, _)| worked >= *time) else { continue };
-            if let Some(halt) = interrupt(tracee).or_else(|| self.examine(*longest)) {
+            // A program with a long loop may spin in it for each request, and should not take seconds each time.
+            let known = if *time > EXAMINATIONS[0].0 { self.machine.longest_spin } else { 0 };
+            if let Some(halt) = interrupt(tracee).or_else(|| self.examine(known.max(*longest))) {
                 return halt;
             }
             if *time == LONGEST_WORK || self.machine.inexact.is_some() {
@@ -215,6 +217,7 @@ impl Turn<'_> {
         match spins::examine(self.thread.tracee, longest, &mut self.scheduler.entropy) {
             Finding::Spins(length) => {
                 self.thread.spins_in = Some(length);
+                self.machine.longest_spin = self.machine.longest_spin.max(length);
                 // Each further look at a long loop is slow.
                 Some(Halt::For((self.thread.idle_pause() * (1 + length as u64 / 16)).min(PAUSE_OF_WORKING)))
             }

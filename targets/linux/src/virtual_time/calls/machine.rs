@@ -30,6 +30,8 @@ pub struct Machine {
     pub has_named_pipes: bool,
     /// Whether a program uses inotify(7), which calls that do not stop can make ready.
     pub watches_files: bool,
+    /// The length of the longest loop in which one of its threads has spun.
+    pub longest_spin: usize,
     /// Why a seed may not repeat its programs, and the differences from Linux that they have met.
     pub inexact: Option<String>,
     pub differences: BTreeSet<String>,
@@ -58,6 +60,7 @@ impl Machine {
             has_places: host != CONTROLLER && shared.borrow().places.are_watched(),
             has_named_pipes: false,
             watches_files: false,
+            longest_spin: 0,
             inexact: None,
             differences: BTreeSet::new(),
             footprint: None,
