@@ -134,6 +134,12 @@ fn the_bug_at_a_crash_point_is_found_shrunk_repeated_and_mended() {
 }
 
 #[test]
+#[ignore = "soak: searches and shrinks for two minutes"]
+fn soak_the_race_of_the_tutorial_is_found_named_and_mended() {
+    follow(&["docs/tutorial/search.md"]);
+}
+
+#[test]
 #[ignore = "soak: compiles two nodes, and sweeps 1,000 seeds"]
 fn soak_the_bug_of_the_raft_node_is_found_shrunk_and_mended() {
     follow(&["docs/tutorial/node.md"]);
