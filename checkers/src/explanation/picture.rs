@@ -169,18 +169,9 @@ pub(crate) fn fitted(text: &str, letters: usize) -> String {
 
 /// Breaks the text into lines of at most this many letters. A longer word is cut.
 pub(crate) fn folded(text: &str, letters: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        let word = fitted(word, letters.max(2));
-        match lines.last_mut().filter(|line| line.chars().count() + 1 + word.chars().count() <= letters) {
-            Some(line) => {
-                line.push(' ');
-                line.push_str(&word);
-            }
-            None => lines.push(word),
-        }
-    }
-    lines
+    let words = Vec::from_iter(text.split_whitespace().map(|word| fitted(word, letters.max(2))));
+    let options = textwrap::Options::new(letters).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::fill(&words.join(" "), options.break_words(false)).lines().map(str::to_owned).collect()
 }
 
 /// Replaces the characters that have a meaning in SVG.

@@ -255,24 +255,10 @@ fn push_anomalies<'d>(
 
 /// Adds a paragraph, wrapped to `WIDTH`.
 fn push_wrapped(page: &mut String, text: &str) {
-    let mut width = 0;
-    for word in text.split_whitespace() {
-        let length = word.chars().count() + 1;
-        let begins = width == 0 || width + length > WIDTH;
-        let _ = write!(
-            page,
-            "{}{word}",
-            if width == 0 {
-                "  "
-            } else if begins {
-                "\n  "
-            } else {
-                " "
-            }
-        );
-        width = if begins { length } else { width + length };
-    }
-    page.push('\n');
+    let options = textwrap::Options::new(WIDTH - 1).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    let lines =
+        textwrap::fill(&Vec::from_iter(text.split_whitespace()).join(" "), options.break_words(false));
+    let _ = writeln!(page, "{}", textwrap::indent(&lines, "  "));
 }
 
 fn push_events(page: &mut String, anomaly: &Anomaly, analysis: &Analysis) {

@@ -104,15 +104,8 @@ fn wrapped(name: String, cells: &[String]) -> Vec<(String, Vec<String>)> {
 
 /// Breaks a cell into lines between its words. Only a word that is longer than a line is broken itself.
 fn lines(cell: &str) -> Vec<String> {
-    let letters: Vec<char> = cell.chars().collect();
-    let (mut rest, mut lines) = (&letters[..], Vec::new());
-    while rest.len() > MAX_WIDTH {
-        let space = rest[..=MAX_WIDTH].iter().rposition(|letter| *letter == ' ');
-        lines.push(String::from_iter(&rest[..space.unwrap_or(MAX_WIDTH)]));
-        rest = &rest[space.map_or(MAX_WIDTH, |at| at + 1)..];
-    }
-    lines.push(String::from_iter(rest));
-    lines
+    let options = textwrap::Options::new(MAX_WIDTH).word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::wrap(cell, options).into_iter().map(String::from).collect()
 }
 
 /// Returns the table of a comparison as an HTML page, with a bar for each value.
