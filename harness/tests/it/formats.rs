@@ -378,7 +378,7 @@ fn the_examples_for_ci_systems_are_valid() {
     let page = include_str!("../../../docs/guides/ci.md");
     let examples: Vec<&str> =
         page.split("```yaml\n").skip(1).filter_map(|part| part.split("```").next()).collect();
-    assert_eq!(examples.len(), 2);
+    assert_eq!(examples.len(), 3);
     let (before, _) = examples[0].split_once("actions/upload-artifact").expect("it uploads the run");
     assert!(before.contains("sudo chown"), "a single file that only root can read makes the upload fail");
     let mut commands = Vec::new();
