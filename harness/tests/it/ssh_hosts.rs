@@ -95,8 +95,12 @@ impl SshHosts {
 
 fn script(verb: &str, directories: &[&Path]) -> Result<(), String> {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/ssh-machines");
-    let output =
-        Command::new(script).arg(verb).args(directories).output().map_err(|error| error.to_string())?;
+    let output = Command::new(script)
+        .env("SSH_MACHINES_OWNER", std::process::id().to_string())
+        .arg(verb)
+        .args(directories)
+        .output()
+        .map_err(|error| error.to_string())?;
     output.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
 

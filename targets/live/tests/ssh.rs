@@ -97,7 +97,13 @@ fn machines() -> Machines {
 
 fn script(what: &str, directory: &Path) -> bool {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scripts/ssh-machines");
-    Command::new(script).arg(what).arg(directory).status().unwrap().success()
+    Command::new(script)
+        .env("SSH_MACHINES_OWNER", std::process::id().to_string())
+        .arg(what)
+        .arg(directory)
+        .status()
+        .unwrap()
+        .success()
 }
 
 fn hosts(machines: &Path) -> Vec<HostLine> {
