@@ -98,6 +98,22 @@ fn soak_a_sweep_in_pods_equals_a_local_one_also_if_a_pod_and_the_controller_are_
 
 #[test]
 #[ignore = "soak: needs root, and runs Kubernetes"]
+fn soak_a_search_in_pods_brings_back_its_corpus() {
+    let cluster = Cluster::start();
+    let strikes = |store| -> u32 {
+        let options = "--parts 2 --seeds 20 --corpus corpus -- --time-limit 4s";
+        let ended = cluster.run(&format!("search raft --kubernetes {IMAGE} {options}"), store);
+        assert!(ended.code == Some(0) && ended.out.contains("20 runs: 20 valid"), "{}", ended.transcript());
+        ended.out.split("an action, in ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap()
+    };
+
+    let (first, both) = (strikes("first"), strikes("second"));
+    assert!(0 < first && first < both, "{first} {both}");
+    assert_eq!(cluster.objects(), "");
+}
+
+#[test]
+#[ignore = "soak: needs root, and runs Kubernetes"]
 fn soak_a_definition_runs_in_pods_with_its_files_and_passwords() {
     let cluster = Cluster::start();
     assert_eq!(cluster.run("init kv", "unused").code, Some(0));

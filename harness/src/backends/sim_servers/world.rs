@@ -19,6 +19,8 @@ use vm::{Notice, OnInterrupt};
 
 /// How often the progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+/// The real time in which an interrupted test must end. Programs that spin can make a virtual second take minutes.
+const TIME_TO_STOP: Duration = Duration::from_secs(30);
 /// The advice if a program does what the simulator cannot follow.
 const OTHER_TARGETS: &str = "This is a limit of the simulator, not a fault of the system. Use --on netns, or --on vm for runs that repeat exactly.";
 
@@ -139,7 +141,7 @@ impl Guest for Loaded {
             World::start(self.layout.clone(), self.command.clone(), Rng::new(self.seed).split("world"));
         let mut world = started.map_err(|why| failed(why).advise("Use --on local."))?;
 
-        let (begin, mut shown, mut is_stopping) = (Instant::now(), Instant::now(), false);
+        let (begin, mut shown, mut stopped) = (Instant::now(), Instant::now(), None);
         let mut output = Output::default();
         let status = loop {
             let status = world.advance(&mut output).map_err(|why| failed(why).advise(OTHER_TARGETS))?;
@@ -148,11 +150,15 @@ impl Guest for Loaded {
             }
             pass_on_lines(&mut output.errors, notify);
 
-            if stop.load(Ordering::Relaxed) && !std::mem::replace(&mut is_stopping, true) {
+            if stop.load(Ordering::Relaxed) && stopped.is_none() {
                 if on_interrupt == OnInterrupt::Discard {
                     return Err(failed("it was interrupted".to_owned()));
                 }
                 world.signal(vm::STOP_SIGNAL);
+                stopped = Some(Instant::now());
+            }
+            if stopped.is_some_and(|since| since.elapsed() > TIME_TO_STOP) {
+                return Err(failed(format!("it was interrupted, and killed after {TIME_TO_STOP:?}")));
             }
             if shown.elapsed() >= PROGRESS_INTERVAL {
                 let (simulated, real) = (world.elapsed().as_secs_f64(), begin.elapsed().as_secs_f64());

@@ -63,7 +63,9 @@ impl Aim {
         let queue = if faults.own_pairs() > 0 && rng.coin(0.9) { &mut faults } else { &mut holds };
         let rare = queue.draw_class(Some(Frequency::Rare), rng).filter(|_| rng.coin(SHARE_OF_BRANCHES));
         let mut begin = 0;
-        if let Some(pair) = rare.and_then(|class| queue.take(class, rng)) {
+        let has_valid_witness =
+            |pair: &Pair<'_>| pair.place.witness.as_ref().is_some_and(|(run, _)| !run.has_failed);
+        if let Some(pair) = rare.and_then(|class| queue.take(class, rng)).filter(has_valid_witness) {
             promise = promise_of(pair.place.witness.as_ref()?.0.seed)?;
             begin = self.branch(pair, queue.around(pair.place), &promise, rng)?;
         }

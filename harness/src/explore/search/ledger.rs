@@ -64,8 +64,11 @@ impl Place {
         let is_sooner = |time: u64| self.witness.as_ref().is_none_or(|(_, known)| time < known / 2);
         let is_other = self.witness.as_ref().is_some_and(|(known, _)| known.seed != run.seed);
         let is_due = is_other && self.visits < VISITS_WITH_NEW_WITNESSES && !name.starts_with("function:");
-        !self.is_steady
-            && (is_steady(visit, run) || visit.first.is_some_and(|(time, _)| is_due || is_sooner(time)))
+        let is_better = |time| match &self.witness {
+            Some((known, _)) if known.has_failed != run.has_failed => known.has_failed,
+            _ => is_due || is_sooner(time),
+        };
+        !self.is_steady && (is_steady(visit, run) || visit.first.is_some_and(|(time, _)| is_better(time)))
     }
 }
 
@@ -155,7 +158,14 @@ impl Ledger {
     }
 
     /// Returns the records of a run.
-    pub(super) fn news(&self, system: &str, scope: &str, aim: &Aim, explored: Explored) -> Vec<Record> {
+    pub(super) fn news(
+        &self,
+        system: &str,
+        scope: &str,
+        aim: &Aim,
+        explored: Explored,
+        has_failed: bool,
+    ) -> Vec<Record> {
         let Explored { survey, hits, first_fault } = explored;
         let (known, mut records) = (self.scopes.get(scope), Vec::new());
 
@@ -175,7 +185,7 @@ impl Ledger {
         }
 
         let strikes = Vec::from_iter(aim.strikes.iter().filter(|strike| hits.contains(strike)).cloned());
-        let run = Run { seed: aim.seed, strikes, first_fault };
+        let run = Run { seed: aim.seed, strikes, first_fault, has_failed };
         let mut places = survey.places;
         places.retain(|name, visit| {
             known.and_then(|it| it.places.get(name)).is_none_or(|it| it.gains_by(name, visit, &run))

@@ -84,12 +84,13 @@ impl Guide {
         self.scopes.entry(scope.to_owned()).or_default().anomalies.insert(anomaly.to_owned())
     }
 
-    /// Learns from a run that has taken this time, and returns what was new.
+    /// Learns from a run that has taken this time, and has failed or not, and returns what was new.
     pub fn learn(
         &mut self,
         (system, scope): (&str, &str),
         aim: &Aim,
         explored: Option<Explored>,
+        has_failed: bool,
         seconds: f64,
     ) -> Vec<Record> {
         let progress = self.scopes.entry(scope.to_owned()).or_default();
@@ -97,7 +98,8 @@ impl Guide {
         progress.is_surveyed |= explored.as_ref().is_some_and(|it| !it.survey.places.is_empty());
 
         explored.iter().for_each(|explored| self.ledger.count(scope, aim.depth, &explored.survey));
-        let records = explored.map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored));
+        let records = explored
+            .map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored, has_failed));
         records.iter().for_each(|record| self.ledger.add(record));
         records
     }

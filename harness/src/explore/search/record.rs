@@ -31,4 +31,7 @@ pub struct Run {
     /// The millisecond of its first fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_fault: Option<u64>,
+    /// Whether it has had an anomaly, which a branch from it would probably only repeat.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed: bool,
 }

@@ -55,7 +55,7 @@ impl Program {
         let seeds = (guide.ledger.last_seed + 1..).take(runs as usize);
         let run = |seed| {
             let aim = guide.aim("db", seed, &|_| Some(promise("kill", 1)));
-            guide.learn(("db", "db"), &aim, Some(self.run(&aim)), 1.0)
+            guide.learn(("db", "db"), &aim, Some(self.run(&aim)), false, 1.0)
         };
         seeds.flat_map(run).collect()
     }
@@ -103,10 +103,25 @@ fn what_runs_only_after_an_early_fault_is_not_steady() {
         let mut guide = Guide::new(Ledger::default());
         let aim = guide.aim("db", 1, &|_| None);
         let explored = Explored { first_fault, ..Program { functions: 1, build: 1 }.run(&aim) };
-        guide.learn(("db", "db"), &aim, Some(explored), 1.0);
+        guide.learn(("db", "db"), &aim, Some(explored), false, 1.0);
         guide.ledger.scopes["db"].places["function:own0"].is_steady
     };
     assert_eq!([None, Some(6), Some(4)].map(is_steady), [true, true, false]);
+}
+
+#[test]
+fn no_run_branches_from_one_that_has_failed() {
+    let has_branch = |failures: &[bool]| {
+        let mut guide = Guide::new(Ledger::default());
+        let aim = guide.aim("db", RARE_SEED, &|_| None);
+        let program = Program { functions: 1, build: 1 };
+        let others = (2..9).map(|seed| (Aim { seed, ..aim.clone() }, false));
+        for (aim, has_failed) in failures.iter().map(|it| (aim.clone(), *it)).chain(others) {
+            guide.learn(("db", "db"), &aim, Some(program.run(&aim)), has_failed, 1.0);
+        }
+        (10..60).any(|seed| guide.aim("db", seed, &|_| Some(promise("kill", 1))).seed == RARE_SEED)
+    };
+    assert_eq!([&[true][..], &[true, false], &[false, true]].map(has_branch), [false, true, true]);
 }
 
 #[test]

@@ -7,10 +7,11 @@ use crate::explore::search::{self, Guide, Ledger, Promise, Record};
 use crate::run::Test;
 use crate::spec::faults::strikes::NONE;
 use crate::spec::{TestSpec, passwords, scenario, setup};
+use checkers::Verdict;
 use cluster::HarnessError;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The guide of a search, and the records with which it has begun.
 pub struct Guidance {
@@ -74,7 +75,8 @@ impl Guidance {
 
         let weight = setup::system(&spec).ok().and_then(|system| scenario::of(&system)?.weight);
         let seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |it| it.get().into());
-        let learned = self.guide().learn((&spec.system, &scope), &aim, explored, seconds);
+        let has_failed = ended.verdict == Some(Verdict::Invalid);
+        let learned = self.guide().learn((&spec.system, &scope), &aim, explored, has_failed, seconds);
         let line = result_line(test, spec, ended, begun.elapsed());
         Ok(TestLine { strikes: if line.verdict == "valid" { Vec::new() } else { strikes }, learned, ..line })
     }
@@ -85,5 +87,26 @@ impl Sweep {
     #[must_use]
     pub fn guided(self, records: Option<Vec<Record>>) -> Sweep {
         Sweep { guidance: records.map(Guidance::new), ..self }
+    }
+}
+
+/// Returns whether a search has outlasted its budget by a minute and five usual runs, if so many have ended in so many threads.
+pub(super) fn is_overdue(elapsed: Duration, budget: Duration, (done, threads): (usize, usize)) -> bool {
+    let usual = elapsed.as_secs_f64() * threads as f64 / done as f64;
+    elapsed.saturating_sub(budget).as_secs_f64() > 60.0 + 5.0 * usual
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_run_that_is_much_slower_than_the_others_is_ended() {
+        let is_ended =
+            |(seconds, done)| is_overdue(Duration::from_secs(seconds), Duration::from_secs(600), (done, 2));
+        assert_eq!(
+            [(700, 100), (800, 100), (800, 20), (9_000, 0)].map(is_ended),
+            [false, true, false, false]
+        );
     }
 }

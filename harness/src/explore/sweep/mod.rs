@@ -211,9 +211,26 @@ impl Sweep {
 
         let begun = Instant::now();
         let shared = Mutex::new(self.shared()?);
+        let (halt, budget) = (AtomicBool::new(false), limits.time_budget.filter(|_| self.guidance.is_some()));
+        let work =
+            || self.work(limits, &shared, begun, if budget.is_some() { &halt } else { stop }, listener);
         thread::scope(|scope| {
-            for _ in 0..threads.min(self.left.len()) {
-                scope.spawn(|| self.work(limits, &shared, begun, stop, listener));
+            let workers = Vec::from_iter((0..threads.min(self.left.len())).map(|_| scope.spawn(work)));
+
+            // A search owes no particular test, so one that crawls must not keep it far beyond its budget.
+            while budget.is_some() && !workers.iter().all(|worker| worker.is_finished()) {
+                let done = shared.lock().unwrap_or_else(PoisonError::into_inner).done;
+                let is_late =
+                    budget.is_some_and(|it| guided::is_overdue(begun.elapsed(), it, (done, threads)));
+                if is_late {
+                    listener.warning(
+                        "runs that have far outlasted the time budget are ended, and get no verdict",
+                    );
+                }
+                if is_late || stop.load(Ordering::Relaxed) {
+                    return halt.store(true, Ordering::Relaxed);
+                }
+                thread::sleep(Duration::from_millis(5));
             }
         });
 
