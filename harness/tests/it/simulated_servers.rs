@@ -224,3 +224,12 @@ fn soak_a_sweep_over_crash_points_finds_the_lost_write_of_a_single_etcd_member()
 
     expect(line, store.path(), 0, "10 valid");
 }
+
+#[test]
+#[ignore = "soak: runs three nodes of PostgreSQL"]
+fn soak_a_standby_connects_again_if_its_primary_loses_power_during_the_handshake() {
+    let line = "test postgres --on sim --seed 1 --set scenario=standbys --workload set --rate 10 --time-limit 10s --nemesis none \
+                --strike 1s:kill:n3:lasting=50ms@sync:*,\
+                1s:crash:n1:lasting=25ms:held=300ms:after=280ms@function:replication_scanner_is_replication_command";
+    expect(line, TempDir::new().unwrap().path(), 0, "VALID under kill, crash");
+}
