@@ -23,15 +23,17 @@ fn home() -> &'static Path {
     home
 }
 
-/// Installs the systems of a page in a directory of their own, unless it has this program. Returns the `PATH` with them.
+/// Installs the systems of a page once, in a directory that is named after one of their programs. Returns the `PATH` with them.
 fn install(page: &'static str, program: &str) -> String {
     let prefix = format!("./for-{program}");
     let programs = home().join(&prefix).join("bin");
-    for line in lines_of(page, "install").into_iter().filter(|_| !programs.join(program).exists()) {
+    let mark = home().join(&prefix).join("installed");
+    for line in lines_of(page, "install").into_iter().filter(|_| !mark.exists()) {
         let mut shell = Command::new("sh");
         shell.args(["-c", &line.replace("./systems", &prefix)]).current_dir(home());
         assert!(shell.status().is_ok_and(|status| status.success()), "{line}");
     }
+    std::fs::write(mark, "").expect("the directory is ours");
     format!("{}:{}", programs.display(), std::env::var("PATH").expect("there is a PATH"))
 }
 
@@ -74,5 +76,5 @@ fn soak_documented_findings_are_found_in_the_systems_of_conda_forge() {
 #[test]
 #[ignore = "soak: installs DuckDB, OmniPaxos, PostgreSQL, PySyncObj and RabbitMQ, and runs the new findings with their controls"]
 fn soak_new_findings_are_found_and_their_controls_are_valid() {
-    assert_eq!(run_documented(NEW, "examples", &install(NEW, "omnipaxos-node")), [9, 9]);
+    assert_eq!(run_documented(NEW, "examples", &install(NEW, "omnipaxos-node")), [10, 10]);
 }
