@@ -55,6 +55,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
     for container in live::clean_external_containers() {
         report_step(container.map(|name| format!("reverted the faults in the container {name}")));
     }
+    live::internal::clean_images().into_iter().for_each(&mut report_step);
     systems::repair_faults(Process::is_gone).into_iter().for_each(&mut report_step);
     for step in live::kubernetes::clean_recorded() {
         report_step(step.map_err(|error| error.to_string()));

@@ -2,7 +2,9 @@
 
 use super::{EngineOptions, Target, manifests};
 use crate::backends::Form;
+use crate::backends::sim_servers::compose as simulated;
 use cluster::HarnessError;
+use linux::virtual_time::internal::{PROJECT, is_inside};
 use live::{ComposeFile, ComposeService};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -32,6 +34,12 @@ pub fn is_project(system: &str) -> bool {
 /// # Errors
 /// If there is no such system, or its file is invalid.
 pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
+    if let Some(text) = std::env::var(simulated::DEFINITION).ok().filter(|_| is_inside()) {
+        let definition = Description::parse(&text, Some(PROJECT.into()));
+        return Ok(SystemSpec::Defined(Arc::new(
+            definition.map_err(|why| unreadable(Path::new(system), why))?,
+        )));
+    }
     if !is_yaml(system) {
         // A directory with the name of a known system does not hide that.
         let found = systems::internal::find(system);
@@ -63,8 +71,12 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 ///
 /// # Errors
 /// If the system has a Compose file that would change what is not its own.
-pub fn announce(system: &SystemSpec) -> Result<(), HarnessError> {
+pub fn announce(system: &SystemSpec, is_simulated: bool) -> Result<(), HarnessError> {
     let application = system.application();
+    if is_simulated && let Some(project) = simulated::read(application)? {
+        simulated::load(&project, true)?.1.iter().for_each(|note| tracing::warn!("{note}"));
+        return Ok(());
+    }
     if application.manifests.as_ref().is_some_and(|files| !files.is_empty()) {
         tracing::warn!(
             "the runs may change or leave out parts of the manifests; `tribunal test --dry-run` lists these"
@@ -100,7 +112,7 @@ impl Outline {
     pub fn of(list: &Path, command: &str) -> Result<Outline, HarnessError> {
         let given = live::compose_files(list);
         let mut services =
-            ComposeFile::read_all(command, &given).map_err(|why| unreadable(list, why))?.services();
+            ComposeFile::read_recent(command, &given).map_err(|why| unreadable(list, why))?.services();
         services.retain(|service| !service.is_job && service.replicas > 0);
 
         // Paths in the file are relative to the directory of a link, not to that of its target.

@@ -9,6 +9,7 @@ impl Target {
     pub(crate) fn for_system_named(self, name: &str) -> Target {
         match matches!(self, Target::Sim(_)).then(|| systems::internal::find(name)) {
             Some(Ok(system)) => self.for_system(&system),
+            Some(Err(_)) if self == Target::sim() && compose::is_project(name) => Target::SimulatedServers,
             _ => self,
         }
     }

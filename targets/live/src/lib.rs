@@ -92,4 +92,5 @@ pub type SshCluster = LiveCluster<SshPlatform>;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::faults::first_start::FirstStart;
+    pub use crate::platforms::docker::{SimulatedProject, clean_images};
 }

@@ -1,5 +1,6 @@
 //! `--on sim` for a system with a definition: the whole test runs in a world of machines in virtual time.
 
+pub mod compose;
 mod environment;
 mod paths;
 mod setups;
@@ -9,7 +10,7 @@ pub use setups::share_setups;
 
 use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
-use crate::backends::{Backend, Cost, Deployed, Disks, Properties, Request};
+use crate::backends::{Backend, Cost, Deployed, Disks, Form, Properties, Request};
 use cluster::HarnessError;
 use linux::virtual_time::Supervisor;
 use linux::virtual_time::internal::is_inside;
@@ -50,13 +51,14 @@ impl Backend for Servers {
             return Ok(Deployed::Cluster(cluster));
         }
 
-        let (home, mut text, shared) = match &request.system {
+        let (home, source, shared) = match &request.system {
             SystemSpec::Defined(definition) => {
                 (definition.home.clone(), definition.source.clone(), definition.shared_directories())
             }
             SystemSpec::Protocol(_) => Default::default(),
         };
         let scripts = request.details.zip(home.as_ref()).map(|(details, home)| details.scripts_in(home));
+        let mut text = source.clone();
         text.extend(scripts.into_iter().flatten().filter_map(|script| fs::read_to_string(script).ok()));
 
         // This cluster never starts: it only reports what its like in the world can do.
@@ -66,10 +68,15 @@ impl Backend for Servers {
             home,
             text,
             shared: paths::shared(&shared)?,
+            services: compose::read(request.system.application())?.map(|it| (it, source)),
             has_plain_disks: !request.lossy_disks,
             abilities,
             named_faults,
         })))
+    }
+
+    fn forms(&self) -> &'static [Form] {
+        &[Form::Compose]
     }
 
     fn refuse(&self, _: &SystemSpec) -> Result<(), HarnessError> {

@@ -1,6 +1,6 @@
 //! A world in virtual time as the enclosure of a test.
 
-use super::{environment, paths, setups};
+use super::{compose, environment, paths, setups};
 use crate::backends::Target;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::backends::nodes::program;
@@ -8,8 +8,10 @@ use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
 use linux::virtual_time::Output;
+use linux::virtual_time::containers::Containers;
 use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, Survey, World};
 use live::SimulatedPlatform;
+use live::internal::SimulatedProject;
 use std::cell::Cell;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -33,10 +35,31 @@ pub struct Plan {
     pub text: String,
     /// The other directories that nodes share with this machine.
     pub shared: Vec<PathBuf>,
+    /// The services of its Compose file, with the text of the definition.
+    pub services: Option<(SimulatedProject, String)>,
     /// Whether no fault needs disks that can lose data.
     pub has_plain_disks: bool,
     pub abilities: Abilities,
     pub named_faults: NamedFaults,
+}
+
+impl Plan {
+    /// Returns the containers, and reports what nodes get. Those without containers inherit these variables.
+    fn load_nodes(
+        &self,
+        variables: &str,
+        notify: &mut dyn FnMut(Notice<'_>),
+    ) -> Result<Containers, HarnessError> {
+        let Some((project, _)) = &self.services else {
+            notify(Notice::Output(&format!("environment: nodes inherit only {variables}")));
+            return Ok(Containers::default());
+        };
+
+        notify(Notice::Progress("preparing the images"));
+        let (containers, notes) = compose::load(project, self.has_plain_disks)?;
+        notes.iter().for_each(|note| notify(Notice::Warning(note)));
+        Ok(containers)
+    }
 }
 
 impl Enclosure for Plan {
@@ -69,6 +92,7 @@ impl Enclosure for Plan {
             };
 
         let system = match &project {
+            Some(_) if self.services.is_some() => format!("{PROJECT}/compose.yaml"),
             Some(_) => inside(real(Path::new(task.system))?).display().to_string(),
             None => task.system.to_owned(),
         };
@@ -80,7 +104,7 @@ impl Enclosure for Plan {
         maelstrom::record_environment(&run, &of_nodes)
             .map_err(|error| HarnessError::new("record the environment", error))?;
         let names: Vec<_> = of_nodes.keys().map(|name| name.to_string_lossy()).collect();
-        notify(Notice::Output(&format!("environment: nodes inherit only {}", names.join(" "))));
+        let containers = self.load_nodes(&names.join(" "), notify)?;
         notify(Notice::Output(&format!("processors: {} on each node", task.processors)));
         let search_path = of_nodes.get(&OsString::from("PATH")).cloned().unwrap_or_default();
 
@@ -88,6 +112,7 @@ impl Enclosure for Plan {
         of_controller.extend(std::env::vars_os().filter(|(name, _)| environment::has_password(name)));
         // Otherwise the allocator reads the clock, which takes virtual time, at moments that depend even on the length of the plan.
         of_controller.insert("MIMALLOC_PURGE_DELAY".into(), "-1".into());
+        of_controller.extend(self.services.iter().map(|(_, text)| (compose::DEFINITION.into(), text.into())));
 
         let layout = Layout {
             run,
@@ -107,6 +132,7 @@ impl Enclosure for Plan {
             control_port: SimulatedPlatform::CONTROL_PORT,
             processors: task.processors,
             watch: task.watch,
+            containers,
             has_plain_disks: self.has_plain_disks,
             setups: setups::inherited().or_else(|| task.is_one_of_many.then(setups::own)?),
         };
@@ -173,6 +199,8 @@ impl Guest for Loaded {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
         }
         world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
+        compose::restarts(&self.layout.containers, &self.layout.run)
+            .for_each(|it| notify(Notice::Warning(&it)));
         if let Some(why) = world.without_layer() {
             notify(Notice::Warning(&format!(
                 "some files of this machine are read-only for the nodes, because overlayfs cannot cover them ({why}); \

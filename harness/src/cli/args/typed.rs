@@ -22,16 +22,30 @@ pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let is_rewritten =
         |command: &&Command| !command.is_hide_set() && !["fault", "maelstrom"].contains(&command.get_name());
     let Some(command) = command.filter(is_rewritten) else { return words };
-    let last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
+    let mut last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
     let own = words.split_off(2);
     words.extend(options(command, own));
     // After `test`, these are the words of a command.
     let has_test_options = command.get_name() != "test" && command.get_arguments().any(Arg::is_last_set);
     words.extend(match program.find_subcommand("test") {
-        Some(test) if has_test_options => options(test, last),
+        Some(test) if has_test_options => {
+            // The options of tests may be followed by a command, which needs no second `--` if it stands alone.
+            let is_command =
+                |it: &OsString| !it.as_encoded_bytes().starts_with(b"-") && is_of_many_runs(command);
+            if last.get(1).is_some_and(is_command) {
+                last.insert(0, "--".into());
+            }
+            let command =
+                last.split_off(last.iter().skip(1).position(|it| it == "--").map_or(last.len(), |at| at + 1));
+            [options(test, last), command].concat()
+        }
         _ => last,
     });
     words
+}
+
+fn is_of_many_runs(command: &Command) -> bool {
+    ["sweep", "search"].contains(&command.get_name())
 }
 
 /// Returns arguments of `tribunal test` in normal form.
@@ -87,7 +101,8 @@ fn options(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
     let compose = normal
         .iter()
         .position(|word| word == "--compose" || word.to_string_lossy().starts_with("--compose="));
-    if let Some(at) = compose.filter(|_| !has_positional && command.get_name() == "test") {
+    let is_system = !has_positional && command.get_name() == "test" || is_of_many_runs(command);
+    if let Some(at) = compose.filter(|_| is_system) {
         let file =
             normal.remove(at).to_str().and_then(|word| word.strip_prefix("--compose=")).map(OsString::from);
         normal.splice(at..at, file);
@@ -196,6 +211,7 @@ mod tests {
                 "sweep zab --seeds 1000 --workload append,rw -- --on sim",
             ),
             ("check --format EDN A_B.edn --initial -1.0", "check --format edn A_B.edn --initial -1"),
+            ("search --compose a.yaml -- pytest -w A", "search a.yaml -- -- pytest -w A"),
             ("test --compose a.yaml -q --compose=b.yaml", "test a.yaml:b.yaml -q"),
             ("list Systems", "list systems"),
         ] {

@@ -124,8 +124,10 @@ impl SweepPlan {
 
         // A mistake is reported before the sweep has a directory.
         plan.seeds()?;
-        for system in plan.suite.tests.iter().flat_map(|combination| &combination.systems) {
-            compose::announce(&compose::find(system, &Target::Auto)?)?;
+        for Combination { systems, options, .. } in &plan.suite.tests {
+            for system in systems {
+                compose::announce(&compose::find(system, &Target::Auto)?, target(options) == Some("sim"))?;
+            }
         }
         plan.suite.tests.iter().try_for_each(|combination| combination.check_options(syntax))?;
         Ok(plan)
@@ -327,6 +329,12 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
     }
 }
 
+/// Returns the value of `--on` among the options of a test.
+fn target(options: &[String]) -> Option<&str> {
+    let words = Vec::from_iter(options.iter().take_while(|it| *it != "--").flat_map(|it| it.splitn(2, '=')));
+    words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1])
+}
+
 /// Gives each scenario of the systems a combination of its own, unless the options say what to test. A scenario's faults may be too
 /// harsh for other nodes or settings than its own.
 fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
@@ -350,12 +358,11 @@ fn by_scenario(mut all: Combination, is_search: bool) -> Vec<Combination> {
         return vec![all];
     }
 
-    let words = Vec::from_iter(all.options.iter().flat_map(|option| option.splitn(2, '=')));
-    let on = words.windows(2).rfind(|pair| pair[0] == "--on").map(|pair| pair[1].to_owned());
+    let on = target(&all.options);
     let mut combinations = Vec::new();
     for system in std::mem::take(&mut all.systems) {
         let scenarios = match systems::internal::find(&system) {
-            Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on.as_deref(), is_search),
+            Ok(SystemSpec::Defined(definition)) => scenario::for_sweep(&definition, on, is_search),
             _ => Vec::new(),
         };
         let of_scenario = |further: &Vec<String>| Combination {

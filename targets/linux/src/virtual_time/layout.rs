@@ -1,5 +1,6 @@
 //! What the machines of a world see of this one. Their own paths are the same in every run, because programs depend on them.
 
+use super::containers::Containers;
 use super::place_data::Watch;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -9,6 +10,8 @@ pub const REVISION: u32 = 1;
 
 /// The path of the run directory, which all machines share.
 pub const RUN: &str = "/tmp/tribunal/run";
+/// The directory with the hooks for interpreters, in that of the run.
+pub const HOOKS: &str = ".hooks";
 /// The home directory. Each machine has its own, which begins empty and outlasts power cuts.
 pub const HOME: &str = "/tmp/tribunal/home";
 /// The path of the program `tribunal`.
@@ -48,6 +51,8 @@ pub struct Layout {
     pub setups: Option<PathBuf>,
     /// The places to watch; `None` if no fault will wait for one.
     pub watch: Option<Watch>,
+    /// The machines that run images.
+    pub containers: Containers,
 }
 
 impl Layout {

@@ -8,6 +8,8 @@
 //! `table.rs` says what becomes of each system call. Its handlers are in `calls/`, which uses `schedule/`, `network/`,
 //! `places/` and `storage/`, and `trace/` is the ground. [`Sandbox::inexact`] reports what a seed cannot repeat.
 
+#[doc(hidden)]
+pub mod containers;
 mod layout;
 mod place_data;
 mod requests;
@@ -56,7 +58,7 @@ pub use {sandbox::Sandbox, supervisor::Supervisor};
 /// Whole tests in virtual time: machines with sockets and disks. Only the other crates of Tribunal use this.
 #[doc(hidden)]
 pub mod internal {
-    pub use super::layout::{HOME, Layout, PROGRAM, PROJECT, REVISION, RUN};
+    pub use super::layout::{HOME, HOOKS, Layout, PROGRAM, PROJECT, REVISION, RUN};
     pub use super::place_data::{Ambush, Catalogued, Depth, PlaceHit, Survey, Visit, Watch};
     pub use super::requests::{
         Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,

@@ -9,6 +9,8 @@ pub struct Profile {
     pub has_disks: bool,
     /// Whether it rehearses a setup, so that all calls with paths must stop.
     pub is_rehearsal: bool,
+    /// Whether its programs begin as root, and can change to other users.
+    pub has_users: bool,
     /// How many processors it seems to have, from 1 to 64.
     pub processors: u32,
     /// Whether short sleeps last longer than they must.
@@ -33,6 +35,7 @@ impl Profile {
         has_network: false,
         has_disks: false,
         is_rehearsal: false,
+        has_users: false,
         processors: 1,
         has_timer_slack: false,
         prefers_first_thread: false,

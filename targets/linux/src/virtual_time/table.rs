@@ -4,9 +4,10 @@
 
 use super::calls::files::{changes, listings, mappings, names, opening, status, syncs};
 use super::calls::sockets::{self, batches, options};
+use super::calls::users::{EFFECTIVE, GROUP, REAL, USER};
 use super::calls::{
     Call, Handler, Outcome, async_io, descriptors, futexes, ipc, places, polling, processes, reads,
-    signal_files, signals, splices, system, time, timers, writes,
+    signal_files, signals, splices, system, time, timers, users, writes,
 };
 use super::profile::Profile;
 use super::setups::footprint;
@@ -39,6 +40,8 @@ pub struct Row {
     pub is_quiet: bool,
     /// Whether it stops only if disks can lose data.
     needs_disks: bool,
+    /// Whether it is handled only in containers.
+    pub needs_users: bool,
     /// Whether its stops depend on later faults. They must not count then, or a late fault would change the whole run.
     pub is_traceless: bool,
     stops: Stops,
@@ -54,6 +57,7 @@ impl Row {
             is_quiet: false,
             stops,
             needs_disks: false,
+            needs_users: false,
             is_traceless: false,
         }
     }
@@ -75,6 +79,10 @@ impl Row {
         Row { needs_disks: true, ..self.traceless() }
     }
 
+    const fn in_containers(self) -> Row {
+        Row { needs_users: true, ..self.quiet() }
+    }
+
     const fn traceless(self) -> Row {
         Row { is_traceless: true, is_quiet: true, ..self }
     }
@@ -93,6 +101,7 @@ pub fn filter(profile: &Profile) -> Vec<libc::sock_filter> {
     filter::compile((0..).zip(&ROWS).map(|(number, row)| match row.stops {
         _ if profile.is_rehearsal && footprint::follows(number) => Stops::Always,
         _ if row.needs_disks && !profile.has_disks => Stops::Never,
+        _ if row.needs_users && !profile.has_users => Stops::Never,
         stops => stops,
     }))
 }
@@ -227,9 +236,9 @@ pub static ROWS: [Row; 512] = rows! {
     89 readlink: LOOKUP,
     90 chmod: ATTRIBUTE,
     91 fchmod: ATTRIBUTE,
-    92 chown: ATTRIBUTE,
-    93 fchown: ATTRIBUTE,
-    94 lchown: ATTRIBUTE,
+    92 chown: handled!(users::chown).in_containers(),
+    93 fchown: handled!(users::chown).in_containers(),
+    94 lchown: handled!(users::chown).in_containers(),
     95 umask: PROCESS,
     96 gettimeofday: handled!(time::gettimeofday).quiet(),
     97 getrlimit: PROCESS,
@@ -237,25 +246,25 @@ pub static ROWS: [Row; 512] = rows! {
     99 sysinfo: handled!(system::sysinfo),
     100 times: handled!(time::times),
     101 ptrace: UNDECIDED,
-    102 getuid: PROCESS,
+    102 getuid: handled!(users::get::<USER, REAL>).in_containers(),
     103 syslog: UNDECIDED,
-    104 getgid: PROCESS,
-    105 setuid: PROCESS,
-    106 setgid: PROCESS,
-    107 geteuid: PROCESS,
-    108 getegid: PROCESS,
+    104 getgid: handled!(users::get::<GROUP, REAL>).in_containers(),
+    105 setuid: handled!(users::set::<USER>).in_containers(),
+    106 setgid: handled!(users::set::<GROUP>).in_containers(),
+    107 geteuid: handled!(users::get::<USER, EFFECTIVE>).in_containers(),
+    108 getegid: handled!(users::get::<GROUP, EFFECTIVE>).in_containers(),
     109 setpgid: PROCESS,
     110 getppid: PROCESS,
     111 getpgrp: PROCESS,
     112 setsid: PROCESS,
-    113 setreuid: PROCESS,
-    114 setregid: PROCESS,
-    115 getgroups: PROCESS,
-    116 setgroups: PROCESS,
-    117 setresuid: PROCESS,
-    118 getresuid: PROCESS,
-    119 setresgid: PROCESS,
-    120 getresgid: PROCESS,
+    113 setreuid: handled!(users::set_two::<USER>).in_containers(),
+    114 setregid: handled!(users::set_two::<GROUP>).in_containers(),
+    115 getgroups: handled!(users::getgroups).in_containers(),
+    116 setgroups: handled!(users::setgroups).in_containers(),
+    117 setresuid: handled!(users::set_all::<USER>).in_containers(),
+    118 getresuid: handled!(users::get_all::<USER>).in_containers(),
+    119 setresgid: handled!(users::set_all::<GROUP>).in_containers(),
+    120 getresgid: handled!(users::get_all::<GROUP>).in_containers(),
     121 getpgid: PROCESS,
     122 setfsuid: PROCESS,
     123 setfsgid: PROCESS,
@@ -292,7 +301,7 @@ pub static ROWS: [Row; 512] = rows! {
     154 modify_ldt: PROCESS,
     155 pivot_root: MOUNT,
     156 _sysctl: NONE,
-    157 prctl: PROCESS,
+    157 prctl: handled!(users::prctl).only(WithValues(0, &[libc::PR_SET_KEEPCAPS])).in_containers(),
     158 arch_prctl: PROCESS,
     159 adjtimex: handled!(time::adjtimex),
     160 setrlimit: PROCESS,
@@ -395,7 +404,7 @@ pub static ROWS: [Row; 512] = rows! {
     257 openat: handled!(opening::openat),
     258 mkdirat: handled!(names::create),
     259 mknodat: handled!(names::mknodat),
-    260 fchownat: ATTRIBUTE,
+    260 fchownat: handled!(users::fchownat).in_containers(),
     261 futimesat: handled!(status::utimensat),
     262 newfstatat: handled!(status::newfstatat),
     263 unlinkat: handled!(names::unlinkat),

@@ -133,6 +133,7 @@ impl Turn<'_> {
         self.has_stirred |= !row.is_quiet;
 
         let outcome = match row.policy {
+            _ if row.needs_users && !self.machine.profile.has_users => Ok(Step::Execute),
             Policy::Handled(handler) => {
                 #[cfg(test)]
                 super::tests::REACHED.with_borrow_mut(|reached| reached.insert(row.name));

@@ -4,6 +4,7 @@
 //! the node is the leader, and exits when one of them does. Signals reach all of them, because the harness sends them
 //! to the whole process tree.
 
+mod container;
 mod journal;
 mod leadership;
 mod members;
@@ -119,7 +120,11 @@ pub struct SuperviseArgs {
 
 /// Runs the command `tribunal supervise`: runs the processes of one node until one of them exits, and returns its exit code.
 pub fn supervise(args: &SuperviseArgs) -> ExitCode {
-    match start(args).and_then(|(spec, lease)| spec.run(lease)) {
+    let ended = match std::env::var(linux::virtual_time::containers::VARIABLE) {
+        Ok(plan) if is_inside() => container::run(&plan, &args.spec),
+        _ => start(args).and_then(|(spec, lease)| spec.run(lease)),
+    };
+    match ended {
         Ok(code) => ExitCode::from(code),
         Err(why) => {
             eprintln!("{why}");

@@ -24,6 +24,8 @@ pub struct Machine {
     pub requests: Vec<(Tracee, Vec<u8>)>,
     /// Whether a thread has reached a crash point, so that no other may run.
     pub is_held: bool,
+    /// Whether it is a container that is no node, and so has no crash points.
+    pub is_bystander: bool,
     /// Whether the places in its programs are watched.
     pub has_places: bool,
     /// Whether `open` may have to wait. Until then, its path need not be looked up.
@@ -57,6 +59,7 @@ impl Machine {
             boots: 0,
             requests: Vec::new(),
             is_held: false,
+            is_bystander: false,
             has_places: host != CONTROLLER && shared.borrow().places.are_watched(),
             has_named_pipes: false,
             watches_files: false,

@@ -22,6 +22,7 @@ mod terminals;
 pub mod time;
 pub mod timers;
 mod transfer;
+pub mod users;
 pub mod writes;
 
 pub use machine::Machine;

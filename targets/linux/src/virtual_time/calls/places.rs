@@ -14,7 +14,8 @@ impl Call<'_> {
     /// a fault strikes there. Then its thread or its machine is held, and the call must wait.
     pub(super) fn reaches(&mut self, access: Access, subject: impl Fn(&Files) -> Option<String>) -> bool {
         let super::Shared { crash_points, files, places, .. } = self.shared;
-        let is_crash_point = crash_points.reach(self.machine.host, access, || subject(files));
+        let is_crash_point =
+            !self.machine.is_bystander && crash_points.reach(self.machine.host, access, || subject(files));
 
         let program = self.scheduler.process(self.thread.leader).program.as_ref();
         let held = program.filter(|program| places.wants(program, access.name())).and_then(|program| {

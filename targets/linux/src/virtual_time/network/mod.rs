@@ -45,6 +45,8 @@ pub struct Network {
     pub services: BTreeMap<(Host, Host, u16), ServiceTraffic>,
     /// When data of a node last reached the clients.
     pub last_data: Option<u64>,
+    /// Where the ports of the controller's loopback address lead that containers have published.
+    pub published: BTreeMap<u16, (Host, u16)>,
     /// The faults of requests and connections by their numbers, and the packets that they delay.
     pub tamperers: BTreeMap<u64, Tamperer>,
     /// Whether a program has closed a descriptor since the last [`Network::collect`].
@@ -108,6 +110,7 @@ impl Network {
         Ok(Network {
             now: 0,
             last_data: None,
+            published: BTreeMap::new(),
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
             services: BTreeMap::new(),

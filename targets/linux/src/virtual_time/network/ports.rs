@@ -1,7 +1,7 @@
 //! The addresses of sockets: which ones a socket may take, which it gets by itself, and when it gives them up.
 
 use super::{Network, Role, Socket, SocketId};
-use crate::virtual_time::requests::{Host, address_of, host_of};
+use crate::virtual_time::requests::{CONTROLLER, Host, address_of, host_of};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 
@@ -128,6 +128,13 @@ impl Network {
             (IpAddr::V4(Ipv4Addr::UNSPECIFIED), Some(own @ IpAddr::V4(_))) => to.set_ip(own),
             (ip, _) if ip.is_unspecified() => to.set_ip(loopback(own.unwrap_or(ip))),
             _ => {}
+        }
+
+        let socket = &self.sockets[&id];
+        let may_be_published =
+            host == CONTROLLER && to.is_ipv4() && to.ip().is_loopback() && !socket.is_datagram();
+        if let Some((server, port)) = self.published.get(&to.port()).filter(|_| may_be_published) {
+            to = (address_of(*server), *port).into();
         }
 
         let own = own.filter(|own| own.is_ipv4() || to.is_ipv6());

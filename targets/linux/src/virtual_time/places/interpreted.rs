@@ -2,7 +2,7 @@
 
 use super::{Places, Program};
 use crate::virtual_time::code::Origin;
-use crate::virtual_time::layout::{Layout, RUN};
+use crate::virtual_time::layout::{HOOKS, Layout, RUN};
 use crate::virtual_time::place_data::Catalogued;
 use crate::virtual_time::trace::tracee::Tracee;
 use std::path::Path;
@@ -11,9 +11,6 @@ use std::{fs, io};
 
 /// The hook has a flag for each of so many places, and reports a place only while that is set.
 const FLAGS: usize = 1 << 15;
-
-/// The directory of the hook, in that of the run.
-const HOOKS: &str = ".hooks";
 
 /// Writes the hook, and puts it on the path of modules of the nodes.
 pub fn install_hooks(layout: &mut Layout) -> io::Result<()> {

@@ -19,6 +19,7 @@ impl Scheduler {
         let mut thread = Thread::new(tracee, Tracee(leader), id, self.order.new_priority());
         // A chain of processes that start each other must let time pass, too.
         parent.iter().for_each(|parent| (thread.affinity, thread.stops) = (parent.affinity, parent.stops));
+        thread.credentials = parent.map(|it| it.credentials.clone()).unwrap_or_default();
         self.threads.push(Box::new(thread));
         if leader != tracee.0 {
             return;
@@ -55,6 +56,9 @@ impl Scheduler {
         let leader = thread.leader;
         self.threads.retain(|other| other.leader != leader);
         self.leave_program(leader);
+
+        thread.credentials.ids.iter_mut().for_each(|[_, effective, saved]| *saved = *effective);
+        thread.credentials.keeps_capabilities = false;
 
         let process = self.process(leader);
         (thread.tracee, thread.id, process.program) = (leader, process.id, None);

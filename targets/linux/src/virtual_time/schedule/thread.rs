@@ -67,6 +67,7 @@ pub struct Thread {
     pub used: u64,
     /// The processors that it has chosen, as bits. That has no effect.
     pub affinity: u64,
+    pub credentials: Credentials,
     pub streak: Streak,
     /// How often it has polled, yielded or spun in vain since it last waited.
     pub idle_calls: u32,
@@ -77,6 +78,16 @@ pub struct Thread {
     pub throttled_turns: u32,
     /// The length of the loop in which it was switched away.
     pub spins_in: Option<usize>,
+}
+
+/// The ids that a thread of a container seems to have.
+#[derive(Debug, Clone, Default)]
+pub struct Credentials {
+    /// The real, the effective and the saved id of its user, and those of its group.
+    pub ids: [[u32; 3]; 2],
+    pub groups: Vec<u32>,
+    /// Whether its program was root, and has told the kernel to keep its capabilities.
+    pub keeps_capabilities: bool,
 }
 
 /// What a thread has done again and again since its last call of another kind.
@@ -171,6 +182,7 @@ impl Thread {
             known_signals: 0,
             used: 0,
             affinity: u64::MAX,
+            credentials: Credentials::default(),
             streak: Streak::default(),
             idle_calls: 0,
             stops: (0, 0),

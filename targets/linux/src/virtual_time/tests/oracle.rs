@@ -79,7 +79,11 @@ fn each_handled_call_behaves_as_that_of_the_kernel() {
         BTreeSet::from_iter(tests.into_iter().flat_map(|test| test.join().unwrap()))
     });
 
-    let handled = ROWS.iter().filter(|row| matches!(row.policy, Policy::Handled(_))).map(|row| row.name);
+    // The tests of images compare the calls of containers with an engine.
+    let handled = ROWS
+        .iter()
+        .filter(|row| matches!(row.policy, Policy::Handled(_)) && !row.needs_users)
+        .map(|row| row.name);
     // Linux has no counterpart of the controller's requests, nor of the reports of interpreters.
     assert_eq!(Vec::from_iter(handled.filter(|name| !reached.contains(name))), ["tuxcall", "security"]);
 }

@@ -1,14 +1,18 @@
 //! The table of system calls, and its page in the manual.
 
-use crate::virtual_time::table::{Policy, ROWS};
+use crate::virtual_time::table::{Policy, ROWS, Row};
 use std::collections::BTreeSet;
 
 const PAGE: &str = "../../docs/reference/system-calls.md";
 /// What follows this heading is generated.
 const HEADING: &str = "## The table\n";
 
-fn meaning(policy: Policy) -> String {
-    match policy {
+fn meaning(row: &Row) -> String {
+    match row.policy {
+        _ if row.needs_users => {
+            "**Handled** in containers, whose users are simulated. Elsewhere the kernel executes it."
+                .to_owned()
+        }
         Policy::Handled(_) => "**Handled**".to_owned(),
         Policy::Kernel(why) => format!("**Kernel.** {why}"),
         Policy::Absent => "**Absent**".to_owned(),
@@ -19,7 +23,7 @@ fn meaning(policy: Policy) -> String {
 #[test]
 fn the_generated_page_of_system_calls_is_current() {
     let rows = BTreeSet::from_iter(
-        ROWS.iter().filter(|row| !row.name.is_empty()).map(|row| (meaning(row.policy), row.name)),
+        ROWS.iter().filter(|row| !row.name.is_empty()).map(|row| (meaning(row), row.name)),
     );
     let page = std::fs::read_to_string(PAGE).unwrap();
 

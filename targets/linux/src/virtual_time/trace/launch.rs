@@ -20,7 +20,7 @@ use std::io::{self, PipeReader, Read, Write, pipe};
 use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::ptr::null;
 
 /// The descriptor to which the child writes why it has failed.
@@ -42,6 +42,8 @@ pub struct Interior<'i> {
     pub address: Ipv4Addr,
     /// The directory of its node, outside, and what that has kept. The controller has neither.
     pub node: Option<(&'i Path, &'i RefCell<Installation>)>,
+    /// The files of its container, if it runs one.
+    pub sources: &'i [PathBuf],
     /// Whether its errors go to its standard output.
     pub joins_output: bool,
 }
@@ -74,13 +76,13 @@ struct Boot {
 
 impl Boot {
     /// Returns `None` for the controller.
-    fn of(Interior { layout, name, address, node, .. }: &Interior<'_>) -> io::Result<Option<Boot>> {
+    fn of(Interior { layout, name, address, node, sources, .. }: &Interior<'_>) -> io::Result<Option<Boot>> {
         let Some((directory, installation)) = node else { return Ok(None) };
         let kept = installation.borrow();
         Ok(Some(Boot {
             namespaces: kept.namespaces.iter().flatten().chain(&kept.ipc).map(File::as_raw_fd).collect(),
             has_ipc: kept.ipc.is_some(),
-            steps: node_view::boot(&kept, layout, (name, *address), directory)?,
+            steps: node_view::boot(&kept, layout, (name, *address), directory, sources)?,
             seal: node_view::seal(),
         }))
     }
@@ -375,7 +377,7 @@ pub fn start(
         Recipe::new(program, interior, filter, is_isolated, descriptors, gate.as_raw_fd()).map_err(other)?;
     // SAFETY: these calls cannot fail, and involve no memory.
     let (user, group) = unsafe { (libc::geteuid(), libc::getegid()) };
-    let inside = if interior.is_some() { USER } else { 0 };
+    let inside = if interior.is_some_and(|it| it.sources.is_empty()) { USER } else { 0 };
     let flags = recipe.new_namespaces(user == 0);
     // SAFETY: like fork(2). The child has a copy of the memory, makes only system calls, and never returns.
     let first = match unsafe { libc::syscall(libc::SYS_clone, flags | libc::SIGCHLD, 0, 0, 0, 0) } {

@@ -5,6 +5,7 @@
 use super::layer::Layer;
 use super::mounts::Steps;
 use super::view::{self, OWN, STAGE};
+use crate::virtual_time::containers::SOURCES;
 use crate::virtual_time::layout::{HOME, Layout, PROJECT, RUN};
 use std::fs::{self, File};
 use std::io;
@@ -75,6 +76,7 @@ pub fn boot(
     layout: &Layout,
     (name, address): (&str, Ipv4Addr),
     directory: &Path,
+    sources: &[PathBuf],
 ) -> io::Result<Steps> {
     // These two are in the directory of the node, where a fault of names can change them.
     let [hosts, others @ ..] = view::identity(name, address);
@@ -99,6 +101,12 @@ pub fn boot(
     }
     root.renew_volatile();
     root.share(directory)?;
+    for (number, source) in sources.iter().enumerate() {
+        let path = staged(SOURCES).join(number.to_string());
+        root.steps.directory(staged(SOURCES), 0o755);
+        root.steps.mount_point(source, &path);
+        root.steps.read_only(source, path);
+    }
 
     for (file, contents) in others {
         let own = Path::new(STAGE).join(file);

@@ -5,6 +5,7 @@
 mod rehearsal;
 
 use super::calls::{Machine, Shared};
+use super::containers;
 use super::place_data::Survey;
 use super::places::{self, Places};
 use super::profile::Profile;
@@ -16,7 +17,7 @@ use super::trace::tracee::Tracee;
 use super::trace::tracer::allow_all_descriptors;
 use super::{NEVER, Sandbox, Supervisor};
 use crate::clock::{ClockChange, ClockOffset, ClockShifts};
-use crate::virtual_time::layout::{Layout, RUN};
+use crate::virtual_time::layout::{Layout, PROGRAM, RUN};
 use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_of};
 use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
 use crate::world_mark::VARIABLE;
@@ -116,7 +117,26 @@ impl World {
         let mut world = World::new(layout, CONTROLLER, Supervisor::new()?, rng)?;
         world.shared.borrow_mut().places = Places::new(world.layout.watch.clone());
         world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
+        world.shared.borrow_mut().network.published = world.layout.containers.published.clone();
+        world.start_bystanders()?;
         Ok(world)
+    }
+
+    /// Starts the containers that the controller does not know.
+    fn start_bystanders(&mut self) -> Result<(), String> {
+        for (host, container) in
+            self.layout.containers.machines.clone().into_iter().filter(|it| it.1.is_bystander)
+        {
+            let directory = self.layout.run.join(&container.directory);
+            let log =
+                std::fs::create_dir_all(&directory).and_then(|()| File::create(directory.join("output.log")));
+            let log = log.map_err(|error| format!("cannot create the log of {}: {error}", container.name))?;
+
+            let command = [PROGRAM, "supervise", ""].map(OsString::from).to_vec();
+            self.start_program(host, (container.name, Some(&directory)), command, Vec::new())?;
+            self.wake(host).log = Some(log);
+        }
+        Ok(())
     }
 
     fn new(layout: Layout, main: Host, supervisor: Supervisor, rng: Rng) -> Result<World, String> {
@@ -266,6 +286,11 @@ impl World {
             }
             // A rehearsal still needs the files of the machine.
             State::Exited(status) if machine.profile.is_rehearsal => state.exit = Some(status.into_raw()),
+            State::Exited(status) if machine.is_bystander && !status.success() => {
+                let what = format!("which gets no faults, the container has ended with {status}");
+                self.differences.entry(what).or_default().insert(state.name.clone());
+                self.end_program(host, status.into_raw());
+            }
             State::Exited(status) => self.end_program(host, status.into_raw()),
         }
 
@@ -303,6 +328,9 @@ impl World {
             if host == CONTROLLER { &self.layout.controller_environment } else { &self.layout.environment };
         let mut environment: BTreeMap<_, _> = usual.iter().cloned().collect();
         environment.extend(variables.into_iter().chain([(VARIABLE.into(), "1".into())]));
+        let container = self.layout.containers.machines.get(&host);
+        let plan = container.map(serde_json::to_string).transpose().map_err(|error| error.to_string())?;
+        environment.extend(plan.map(|plan| (containers::VARIABLE.into(), plan.into())));
         let (data, visible) = (self.layout.run.clone(), self.layout.visible.clone());
         let program = Program { command, environment: environment.into_iter().collect(), data, visible, pid };
 
@@ -314,16 +342,25 @@ impl World {
             name: &name,
             address: address_of(host),
             node: directory.map(|directory| (directory, &*self.installations.entry(host).or_default())),
+            sources: container.map_or(&[], |it| &it.sources),
             joins_output: host != CONTROLLER,
         };
         let processors = if host == CONTROLLER { 1 } else { self.layout.processors.clamp(1, 64) };
         let mut machine = Machine::new(
             host,
-            Profile { has_disks, is_rehearsal, processors, ..Profile::MACHINE },
+            Profile {
+                has_disks,
+                is_rehearsal,
+                processors,
+                has_users: container.is_some(),
+                ..Profile::MACHINE
+            },
             &self.shared,
         );
         let HostState { clock, boots, booted, .. } = *self.hosts.entry(host).or_default();
         machine.boots = boots;
+        machine.is_bystander = container.is_some_and(|it| it.is_bystander);
+        machine.has_places &= !machine.is_bystander;
         let sandbox = self.supervisor.spawn_inside(&program, Some(&interior), machine, &rng)?;
         self.shared.borrow_mut().network.set_power(host, true);
 
@@ -425,6 +462,10 @@ impl World {
         match signal {
             libc::SIGKILL => self.end_program(host, libc::SIGKILL),
             libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
+            // An engine signals only the entry point.
+            _ if self.layout.containers.machines.contains_key(&host) => {
+                self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal_first(signal));
+            }
             _ => self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal(signal)),
         }
     }

@@ -201,16 +201,20 @@ impl Simulation for Machines {
             // The clock of the cluster began a little after that of the world.
             let begun = *begun.get_or_insert(of_world.saturating_sub(asked_at.0));
             let time = |time: u64| Time(time.saturating_sub(begun));
-            messages.extend(packets.into_iter().filter_map(|TracedPacket { sent, arrives, hosts, kind }| {
-                let (from, to) = (NodeId(hosts.0), NodeId(hosts.1));
-                Some(SentMessage {
-                    sent: time(sent),
-                    arrives: arrives.map(time),
-                    from,
-                    to,
-                    kind: kind.parse().ok()?,
-                })
-            }));
+            // Containers that get no faults have machines, but are no nodes.
+            let is_of_nodes = |it: &TracedPacket| self.nodes.contains(&NodeId(it.hosts.0.max(it.hosts.1)));
+            messages.extend(packets.into_iter().filter(is_of_nodes).filter_map(
+                |TracedPacket { sent, arrives, hosts, kind }| {
+                    let (from, to) = (NodeId(hosts.0), NodeId(hosts.1));
+                    Some(SentMessage {
+                        sent: time(sent),
+                        arrives: arrives.map(time),
+                        from,
+                        to,
+                        kind: kind.parse().ok()?,
+                    })
+                },
+            ));
         }
         messages
     }

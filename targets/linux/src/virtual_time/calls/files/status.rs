@@ -11,6 +11,8 @@ const SPACE: [u64; 9] = [4096, 1 << 26, 1 << 25, 1 << 25, 1 << 24, 1 << 23, 0, 2
 /// The file systems that are the same on each machine: those of `/proc`, `/sys`, `/dev/shm`, terminals, pipes and sockets.
 const USUAL_TYPES: [u64; 6] = [0x9fa0, 0x6265_6572, 0x0102_1994, 0x1cd1, 0x5049_5045, 0x534f_434b];
 const EXT4: u64 = 0xef53;
+/// The first of two fields in a word.
+const LOW: u64 = 0xffff_ffff;
 
 /// Also handles `fstatfs`. Servers derive their limits from the free space, which anything on this machine can change.
 pub fn statfs(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
@@ -24,9 +26,12 @@ pub fn statfs(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
 pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
     let Ok(_) = call.execute() else { return Ok(Step::Execute) };
     let mut words: [u64; 15] = call.words(result)?;
-    let [device, inode, _links, mode, _, _, _, _, _, times @ ..] = &mut words;
+    let [device, inode, _links, mode, group, _, _, _, _, times @ ..] = &mut words;
 
     (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, times);
+    if let Some([own_user, own_group]) = call.owner_of_files() {
+        (*mode, *group) = (*mode & LOW | own_user << 32, own_group);
+    }
     call.write_words(result, words).map(|()| Step::Execute)
 }
 
@@ -44,12 +49,15 @@ pub fn statx(
 ) -> Outcome {
     let Ok(_) = call.execute() else { return Ok(Step::Execute) };
     let mut words: [u64; 19] = call.words(result)?;
-    let [_, _, _, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
+    let [_, _, links, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
 
     let real = (libc::makedev(*device as u32, (*device >> 32) as u32), *inode);
     let shown = disguise(call, real, (*mode >> 32) as u32, times);
     (*device, *inode, *mount) =
         (u64::from(libc::major(shown.0)) | u64::from(libc::minor(shown.0)) << 32, shown.1, shown.0);
+    if let Some([user, group]) = call.owner_of_files() {
+        (*links, *mode) = (*links & LOW | user << 32, *mode & !LOW | group);
+    }
     call.write_words(result, words).map(|()| Step::Execute)
 }
 

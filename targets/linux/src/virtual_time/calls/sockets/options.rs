@@ -112,6 +112,9 @@ pub fn getsockopt(
     length: u64,
 ) -> Outcome {
     let (end, id) = call.socket(number)?;
+    if id.is_none() && (level, name) == (SOL_SOCKET, libc::SO_PEERCRED) && call.machine.profile.has_users {
+        return crate::virtual_time::calls::users::of_peer(call, address, length);
+    }
     let Some(id) = id.filter(|_| level != SOL_SOCKET || !OF_KERNEL.contains(&name)) else {
         return Ok(Step::Execute);
     };

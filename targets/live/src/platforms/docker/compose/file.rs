@@ -9,15 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 /// The contents of a Compose file, with its variables, includes and relative paths resolved.
 #[derive(Debug, Clone)]
 pub struct ComposeFile {
-    model: Value,
+    pub(super) model: Value,
     /// The files from which Compose has merged it.
     files: Vec<PathBuf>,
     /// What the user must know about how they were read.
-    notes: Vec<String>,
+    pub(super) notes: Vec<String>,
 }
 
 /// A service of a Compose file.
@@ -86,6 +87,28 @@ impl ComposeFile {
         })
     }
 
+    /// Like [`ComposeFile::read_all`], but returns the last result if it is of the last seconds and the files are the same. A test
+    /// looks at its system many times, and each start of Compose takes a tenth of a second.
+    ///
+    /// # Errors
+    /// Those of [`ComposeFile::read`].
+    #[doc(hidden)]
+    pub fn read_recent(command: &str, files: &[PathBuf]) -> Result<ComposeFile, String> {
+        static LAST: Mutex<Option<(String, Instant, ComposeFile)>> = Mutex::new(None);
+        let contents =
+            files.iter().map(|file| (std::path::absolute(file).ok(), std::fs::read_to_string(file).ok()));
+        let key = format!("{command} {:?}", Vec::from_iter(contents));
+
+        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((.., file)) =
+            last.as_ref().filter(|(known, time, _)| *known == key && time.elapsed().as_secs() < 3)
+        {
+            return Ok(file.clone());
+        }
+        ComposeFile::read_all(command, files)
+            .inspect(|file| *last = Some((key, Instant::now(), file.clone())))
+    }
+
     /// Keeps the services away from what belongs to the user. Warns of what they can still change, and of all that differs from
     /// `docker compose up`; of each thing once, however many runs this process makes.
     ///
@@ -139,7 +162,7 @@ impl ComposeFile {
     }
 
     /// Names the profiles whose services do not run.
-    fn inactive_profiles(&self, engine: &Engine) -> Option<String> {
+    pub(super) fn inactive_profiles(&self, engine: &Engine) -> Option<String> {
         let (all, _) = config(engine, &self.files, &["--profiles"]).ok()?;
         let active = fields(&self.model["services"]).flat_map(|(_, service)| items(&service["profiles"]));
         let active: Vec<String> = active.map(text).collect();

@@ -8,4 +8,5 @@ mod output;
 pub(crate) mod platform;
 pub(crate) mod project;
 pub(crate) mod running;
+pub(crate) mod simulated;
 pub(crate) mod sources;

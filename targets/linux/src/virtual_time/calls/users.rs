@@ -1,0 +1,100 @@
+//! The users of a container. An ordinary user's namespace has only one id, so the others exist only here.
+//!
+//! Each file seems to belong to the thread that looks at it, and the kernel checks permissions as for root.
+
+use super::{Call, Outcome, Step, require};
+
+/// Which of the ids a call concerns.
+pub const USER: usize = 0;
+pub const GROUP: usize = 1;
+pub const REAL: usize = 0;
+pub const EFFECTIVE: usize = 1;
+
+const UNCHANGED: u32 = u32::MAX;
+const MAX_GROUPS: u32 = 65_536;
+
+impl Call<'_> {
+    /// Returns the user and the group that all files seem to have, if this is a container.
+    pub(super) fn owner_of_files(&self) -> Option<[u64; 2]> {
+        self.machine.profile.has_users.then(|| self.thread.credentials.ids.map(|it| it[EFFECTIVE].into()))
+    }
+
+    fn may_become_anyone(&self) -> bool {
+        self.thread.credentials.ids[USER][EFFECTIVE] == 0 || self.thread.credentials.keeps_capabilities
+    }
+}
+
+pub fn get<const OF: usize, const WHICH: usize>(call: &mut Call<'_>) -> Outcome {
+    Ok(Step::Return(call.thread.credentials.ids[OF][WHICH].into()))
+}
+
+pub fn get_all<const OF: usize>(call: &mut Call<'_>, real: u64, effective: u64, saved: u64) -> Outcome {
+    let mut pairs = [real, effective, saved].into_iter().zip(call.thread.credentials.ids[OF]);
+    pairs.try_for_each(|(address, id)| call.write(address, &id.to_ne_bytes())).map(|()| Step::Return(0))
+}
+
+pub fn set<const OF: usize>(call: &mut Call<'_>, id: u32) -> Outcome {
+    require(id != UNCHANGED, libc::EINVAL)?;
+    let others = if call.may_become_anyone() { id } else { UNCHANGED };
+    set_all::<OF>(call, others, id, others)
+}
+
+pub fn set_two<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32) -> Outcome {
+    let before = call.thread.credentials.ids[OF];
+    let is_saved = real != UNCHANGED || ![UNCHANGED, before[REAL]].contains(&effective);
+    let effective = if effective == UNCHANGED { before[EFFECTIVE] } else { effective };
+    set_all::<OF>(call, real, effective, if is_saved { effective } else { UNCHANGED })
+}
+
+pub fn set_all<const OF: usize>(call: &mut Call<'_>, real: u32, effective: u32, saved: u32) -> Outcome {
+    let (wanted, is_privileged) = ([real, effective, saved], call.may_become_anyone());
+    let ids = &mut call.thread.credentials.ids[OF];
+    require(is_privileged || wanted.iter().all(|id| *id == UNCHANGED || ids.contains(id)), libc::EPERM)?;
+    ids.iter_mut().zip(wanted).filter(|(_, new)| *new != UNCHANGED).for_each(|(id, new)| *id = new);
+    Ok(Step::Return(0))
+}
+
+pub fn getgroups(call: &mut Call<'_>, room: i32, list: u64) -> Outcome {
+    let groups = &call.thread.credentials.groups;
+    require(room == 0 || room >= groups.len() as i32, libc::EINVAL)?;
+    if room > 0 && !groups.is_empty() {
+        call.write(list, &Vec::from_iter(groups.iter().flat_map(|id| id.to_ne_bytes())))?;
+    }
+    Ok(Step::Return(groups.len() as i64))
+}
+
+pub fn setgroups(call: &mut Call<'_>, count: u32, list: u64) -> Outcome {
+    require(call.may_become_anyone(), libc::EPERM)?;
+    require(count <= MAX_GROUPS, libc::EINVAL)?;
+    let groups = (0..u64::from(count)).map(|at| call.tracee.integer(list.wrapping_add(4 * at)));
+    call.thread.credentials.groups = groups.collect::<Option<_>>().ok_or(libc::EFAULT)?;
+    call.thread.credentials.groups.sort_unstable();
+    Ok(Step::Return(0))
+}
+
+/// setpriv(1) changes its user first, and then its groups.
+pub fn prctl(call: &mut Call<'_>, option: i32, value: u64) -> Outcome {
+    call.thread.credentials.keeps_capabilities |=
+        option == libc::PR_SET_KEEPCAPS && value == 1 && call.may_become_anyone();
+    Ok(Step::Execute)
+}
+
+/// Also handles `fchown` and `lchown`. The kernel only looks for the file.
+pub fn chown(call: &mut Call<'_>, file: u64) -> Outcome {
+    call.execute_with(&[file, UNCHANGED.into(), UNCHANGED.into()]).map(|_| Step::Return(0))
+}
+
+pub fn fchownat(call: &mut Call<'_>, directory: u64, path: u64) -> Outcome {
+    call.execute_with(&[directory, path, UNCHANGED.into(), UNCHANGED.into()]).map(|_| Step::Return(0))
+}
+
+/// Completes `SO_PEERCRED` of a Unix socket, by which databases admit local users.
+pub(super) fn of_peer(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
+    call.execute()?;
+    let process = call.tracee.integer(address).filter(|_| call.tracee.integer(length) == Some(12));
+    let mut threads = call.scheduler.threads.iter().map(|it| &**it).chain([&*call.thread]);
+    if let Some(peer) = threads.find(|thread| Some(thread.id as u32) == process) {
+        call.write(address + 4, peer.credentials.ids.map(|it| it[EFFECTIVE].to_ne_bytes()).as_flattened())?;
+    }
+    Ok(Step::Execute)
+}

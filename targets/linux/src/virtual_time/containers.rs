@@ -1,0 +1,116 @@
+//! Machines that run a container image. The world shows them its files, and their first process enters these.
+
+use super::requests::Host;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The variable from which the first process of such a machine reads its [`Container`], as JSON.
+pub const VARIABLE: &str = "TRIBUNAL_CONTAINER";
+/// The directory in which that process finds [`Container::sources`] by their numbers, for reading only.
+pub const SOURCES: &str = "/tmp/tribunal/sources";
+/// The file in its directory that exists once its restart policy has started it again.
+pub const RESTARTED: &str = "container.restarted";
+
+/// What a machine runs, with all that its image and its service say.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Container {
+    /// The unpacked image, and then the files and directories of the user. The machine must not learn where they are.
+    #[serde(skip)]
+    pub sources: Vec<PathBuf>,
+    /// Whether it is no node. The world itself starts it, and no fault strikes it.
+    pub is_bystander: bool,
+    /// Its machine.
+    pub host: Host,
+    /// The name of its service.
+    pub name: String,
+    /// Its directory, relative to that of the run.
+    pub directory: PathBuf,
+    /// Its host name, unless that is the name of the machine.
+    pub host_name: Option<String>,
+    /// The text of its `/etc/hosts`.
+    pub hosts: String,
+    /// The entry point with its arguments.
+    pub command: Vec<String>,
+    /// Its variables.
+    pub environment: BTreeMap<String, String>,
+    /// `USER` or `USER:GROUP`, by names or numbers; empty for root.
+    pub user: String,
+    /// Its working directory.
+    pub working_directory: PathBuf,
+    /// What appears at each path, and whether that is read-only.
+    pub mounts: BTreeMap<PathBuf, (Mount, bool)>,
+    /// Whether its other files are read-only.
+    pub is_read_only: bool,
+    /// The ports of which one must be open before it is ready.
+    pub ports: Vec<u16>,
+    /// The ports that its image declares, which it may never open.
+    pub ports_of_image: Vec<u16>,
+    /// The command that must succeed then, with its time limit.
+    pub health_check: Option<(Vec<String>, Duration)>,
+    /// What its first start waits for: the name and the directory of each other container, and its state.
+    pub dependencies: Vec<(String, PathBuf, Condition)>,
+    /// After which exits it starts again.
+    pub restart: Restart,
+    /// The signal that stops it, and the time after which it is killed.
+    pub stop: (i32, Duration),
+}
+
+/// The containers of a world.
+#[derive(Debug, Clone, Default)]
+pub struct Containers {
+    /// That of each machine.
+    pub machines: BTreeMap<Host, Container>,
+    /// The machine and the port to which a TCP port of the controller's loopback address leads.
+    pub published: BTreeMap<u16, (Host, u16)>,
+}
+
+/// Something that appears among the files of an image.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mount {
+    /// A directory of the run, and whether it begins with what the image has there.
+    Volume(PathBuf, bool),
+    /// One of the sources, by its number. Changes stay in the container.
+    Bind(usize),
+    /// A file with this text.
+    Text(String),
+    /// A directory that is empty at each start of the machine.
+    Memory,
+}
+
+/// A state of a container for which others can wait.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub enum Condition {
+    /// Its entry point has begun.
+    Started,
+    /// It is ready.
+    Healthy,
+    /// It has exited with 0.
+    Completed,
+}
+
+/// A restart policy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Restart {
+    /// An exit is final.
+    #[default]
+    Never,
+    /// An exit with 0 is final.
+    OnFailure,
+    /// No exit is final.
+    Always,
+}
+
+/// Takes the right to mount from the programs that this thread starts, so that what is read-only stays so.
+///
+/// # Errors
+/// If the thread is not root in its user namespace.
+#[expect(unsafe_code, reason = "prctl(2)")]
+pub fn forbid_mounts() -> io::Result<()> {
+    const CAP_SYS_ADMIN: libc::c_ulong = 21;
+    // SAFETY: no memory is involved.
+    let result = unsafe { libc::prctl(libc::PR_CAPBSET_DROP, CAP_SYS_ADMIN) };
+    if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}

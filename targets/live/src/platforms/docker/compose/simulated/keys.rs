@@ -1,0 +1,114 @@
+//! Sorts the keys of a Compose file: the simulator applies one, names it as without effect, or refuses it. Unknown keys are refused.
+
+use super::super::json::{fields, items, text};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The keys of a service that are applied, or that concern only the engine.
+const APPLIED: &str = "annotations attach build command configs container_name depends_on deploy develop entrypoint environment expose \
+    extra_hosts healthcheck hostname image init labels links logging networks platform ports profiles pull_policy read_only restart scale \
+    secrets stop_grace_period stop_signal tmpfs user volumes working_dir";
+/// Those without which most services still work.
+const WITHOUT_EFFECT: &str = "blkio_config cap_add cap_drop cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_shares cpus cpuset \
+    dns dns_opt dns_search domainname group_add mac_address mem_limit mem_reservation mem_swappiness memswap_limit oom_kill_disable \
+    oom_score_adj pids_limit security_opt shm_size stdin_open storage_opt sysctls tty ulimits";
+
+fn is_among(list: &str, key: &str) -> bool {
+    list.split(' ').any(|it| it == key)
+}
+
+/// Returns a sentence for each key without effect, or else one with all that are refused.
+pub fn check(file: &Value) -> Result<Vec<String>, String> {
+    let (mut refusals, mut idle) = (Vec::new(), BTreeMap::<&str, Vec<&str>>::new());
+    for (name, service) in fields(&file["services"]) {
+        refusals.extend(refused(service).into_iter().map(|key| format!("{key} of {name}")));
+        without_effect(service).for_each(|key| idle.entry(key).or_default().push(name));
+    }
+    for kind in ["volumes", "networks", "secrets", "configs"] {
+        for (name, object) in fields(&file[kind]) {
+            refusals.extend((object["external"] == true).then(|| format!("`external` of {kind}.{name}")));
+            let has_driver = object["driver"].as_str().is_some_and(|it| !is_among("local bridge", it));
+            let keys = ["driver_opts", "enable_ipv6"].into_iter().filter(|key| !object[key].is_null());
+            keys.chain(has_driver.then_some("driver"))
+                .for_each(|key| idle.entry(key).or_default().push(name));
+        }
+    }
+
+    if !refusals.is_empty() {
+        return Err(format!(
+            "the simulator does not support {}; remove that, or use --on docker",
+            refusals.join(", ")
+        ));
+    }
+    Ok(idle
+        .iter()
+        .map(|(key, names)| format!("`{key}` of {} has no effect in the simulator", names.join(", ")))
+        .collect())
+}
+
+fn refused(service: &Value) -> Vec<String> {
+    let is_known =
+        |key: &str| is_among(APPLIED, key) || is_among(WITHOUT_EFFECT, key) || key.starts_with("x-");
+    let mut keys =
+        Vec::from_iter(fields(service).filter(|(key, _)| !is_known(key)).map(|(key, _)| format!("`{key}`")));
+    keys.extend(service.pointer("/deploy/resources/reservations/devices").map(|_| "`devices`".to_owned()));
+
+    for mount in items(&service["volumes"]) {
+        let (kind, source) = (text(&mount["type"]), Path::new(mount["source"].as_str().unwrap_or_default()));
+        let is_of_machine = ["/dev", "/proc", "/sys"].iter().any(|it| source.starts_with(it))
+            || source == Path::new("/")
+            || source.extension().is_some_and(|it| it == "sock")
+            || source.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+        if !is_among("bind volume tmpfs", &kind)
+            || kind == "bind" && is_of_machine
+            || mount["volume"]["subpath"].is_string()
+        {
+            keys.push(format!("{} in `volumes`", source.display()));
+        }
+    }
+    keys
+}
+
+fn without_effect(service: &Value) -> impl Iterator<Item = &str> {
+    let has_limit = text(&service["restart"]).contains(':')
+        || service["deploy"]["restart_policy"]["max_attempts"].is_number();
+    let nested = [
+        ("deploy.resources", fields(&service["deploy"]["resources"]).next().is_some()),
+        ("max_attempts", has_limit),
+        ("ipv4_address", fields(&service["networks"]).any(|(_, it)| it["ipv4_address"].is_string())),
+        ("host-gateway", service["extra_hosts"].to_string().contains("host-gateway")),
+        ("ports: udp", items(&service["ports"]).any(|it| it["protocol"] == "udp")),
+        (
+            "pull_policy",
+            service["pull_policy"].as_str().is_some_and(|it| !is_among("never missing if_not_present", it)),
+        ),
+    ];
+    let own = fields(service).map(|(key, _)| &**key).filter(|key| is_among(WITHOUT_EFFECT, key));
+    own.chain(nested.into_iter().filter(|it| it.1).map(|it| it.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn each_key_is_applied_named_or_refused() {
+        let of = |service| check(&json!({"services": {"db": service}}));
+        assert_eq!(
+            of(json!({"image": "db", "x-team": 1, "mem_limit": "1g"})).unwrap(),
+            ["`mem_limit` of db has no effect in the simulator"]
+        );
+
+        let socket = json!({"type": "bind", "source": "/run/docker.sock"});
+        let why =
+            of(json!({"devices": [], "network_mode": "host", "newer": 1, "volumes": [socket]})).unwrap_err();
+        assert!(
+            why.contains(
+                "`devices` of db, `network_mode` of db, `newer` of db, /run/docker.sock in `volumes` of db"
+            ),
+            "{why}"
+        );
+    }
+}

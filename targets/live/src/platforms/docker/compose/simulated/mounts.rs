@@ -1,0 +1,112 @@
+//! What the volumes, bound files, secrets and configs of a service become in the simulator.
+
+use super::super::json::{fields, items, text};
+use super::SimulatedProject;
+use linux::virtual_time::containers::{Container, Mount};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+/// Returns the name of a volume's directory, in which the source or the path of the volume can be recognised.
+fn folder(name: &str) -> String {
+    name.replace('%', "%25").replace('/', "%2F").replace('.', "%2E")
+}
+
+fn bind(container: &mut Container, source: &str) -> Result<Mount, String> {
+    container.sources.push(fs::canonicalize(source).map_err(|error| format!("{source}: {error}"))?);
+    Ok(Mount::Bind(container.sources.len() - 1))
+}
+
+impl SimulatedProject {
+    pub(super) fn add_mounts(
+        &self,
+        container: &mut Container,
+        image: &Value,
+        notes: &mut BTreeSet<String>,
+    ) -> Result<(), String> {
+        let (service, mut mounts) = (self.service(container), Vec::new());
+        for (path, _) in fields(&image["Volumes"]) {
+            mounts.push((
+                path.into(),
+                Mount::Volume(container.directory.join("data").join(folder(path)), true),
+                false,
+            ));
+        }
+        for written in items(&service["tmpfs"]).map(text) {
+            mounts.push((written.split(':').next().unwrap_or_default().into(), Mount::Memory, false));
+        }
+        for volume in items(&service["volumes"]) {
+            mounts.push((
+                text(&volume["target"]).into(),
+                self.volume(container, volume, notes)?,
+                volume["read_only"] == true,
+            ));
+        }
+
+        for (kind, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
+            for used in items(&service[kind]) {
+                let object = &self.model[kind][text(&used["source"])];
+                let mount = match (object["file"].as_str(), object["environment"].as_str()) {
+                    (Some(file), _) => bind(container, file)?,
+                    (_, Some(name)) => Mount::Text(
+                        std::env::var(name)
+                            .map_err(|_| format!("`{kind}` needs the variable {name}; export it"))?,
+                    ),
+                    _ => Mount::Text(text(&object["content"])),
+                };
+                mounts.push((
+                    Path::new(directory).join(text(used.get("target").unwrap_or(&used["source"]))),
+                    mount,
+                    true,
+                ));
+            }
+        }
+        container.mounts =
+            mounts.into_iter().map(|(path, mount, is_read_only)| (path, (mount, is_read_only))).collect();
+        Ok(())
+    }
+
+    fn volume(
+        &self,
+        container: &mut Container,
+        volume: &Value,
+        notes: &mut BTreeSet<String>,
+    ) -> Result<Mount, String> {
+        let source = volume["source"].as_str();
+        let uses = |other: &&Container| {
+            items(&self.service(other)["volumes"]).any(|it| it["source"] == volume["source"])
+        };
+        let is_shared = source.is_some() && self.containers.iter().filter(uses).count() > 1;
+
+        // A directory that is yet to be filled is meant for data. Its path must not change the run, so it is known by its first use.
+        let is_unfilled = |path| {
+            fs::read_dir(path)
+                .map_or_else(|it| it.kind() == std::io::ErrorKind::NotFound, |mut it| it.next().is_none())
+        };
+        let name = match (volume["type"].as_str(), source) {
+            (Some("tmpfs"), _) => return Ok(Mount::Memory),
+            (Some("bind"), Some(path)) if is_unfilled(path) => {
+                notes.insert(format!("{path} is missing or empty, so an empty volume takes its place"));
+                let mut all = fields(&self.model["services"]).flat_map(|(_, it)| items(&it["volumes"]));
+                format!("bind={}", all.position(|it| it["source"] == path).unwrap_or_default())
+            }
+            (Some("bind"), Some(path)) => {
+                let is_changed = is_shared && volume["read_only"] != true;
+                notes.extend(is_changed.then(|| {
+                    format!("containers do not see each other's changes in {path}; use a volume for that")
+                }));
+                return bind(container, path);
+            }
+            _ => folder(source.unwrap_or(&text(&volume["target"]))),
+        };
+
+        notes.extend(
+            source.filter(|_| is_shared).map(|it| {
+                format!("several containers have the volume {it}, so no fault of a disk affects it")
+            }),
+        );
+        let disk = if is_shared { "nodes/volumes".into() } else { container.directory.join("data") };
+        Ok(Mount::Volume(disk.join(name), volume["type"] == "volume" && volume["volume"]["nocopy"] != true))
+    }
+}

@@ -1,0 +1,131 @@
+//! Applies one layer of an image to a directory ("Image Layer Filesystem Changeset" of the OCI), and to nothing outside it.
+
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Component, Path, PathBuf};
+use std::time::{Duration, SystemTime};
+use tar::EntryType;
+
+/// What precedes the name of a file that a layer deletes, and the name by which it deletes all earlier files of a directory.
+const WHITEOUT: &str = ".wh.";
+const OPAQUE: &str = ".wh..opq";
+
+struct Hashing<R>(R, Sha256);
+
+impl<R: Read> Read for Hashing<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).inspect(|length| self.1.update(&buffer[..*length]))
+    }
+}
+
+pub fn hex(bytes: &[u8]) -> String {
+    Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).concat()
+}
+
+pub fn decompressed(packed: impl Read + 'static) -> io::Result<Box<dyn Read>> {
+    let mut packed = BufReader::new(packed);
+    Ok(match packed.fill_buf()? {
+        [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(packed)),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => {
+            Box::new(ruzstd::decoding::StreamingDecoder::new(packed).map_err(io::Error::other)?)
+        }
+        _ => Box::new(packed),
+    })
+}
+
+fn leads_outside(path: &Path) -> io::Error {
+    io::Error::other(format!("{path:?} leads outside the image"))
+}
+
+/// Returns a path of an archive as a relative one.
+pub fn below(path: &Path) -> io::Result<PathBuf> {
+    let parts = path.components().filter(|part| !matches!(part, Component::RootDir | Component::CurDir));
+    parts.map(|part| if part == Component::ParentDir { Err(leads_outside(path)) } else { Ok(part) }).collect()
+}
+
+/// Returns where a path of the layer is, without links before its last part. Creates the directories above it.
+fn locate(root: &Path, path: &Path) -> io::Result<PathBuf> {
+    let mut place = root.to_owned();
+    for part in &below(path)? {
+        if place.is_symlink() {
+            place = place
+                .canonicalize()
+                .ok()
+                .filter(|it| it.starts_with(root))
+                .ok_or_else(|| leads_outside(path))?;
+        } else if !place.exists() {
+            make_directory(&place, 0o755)?;
+        }
+        place.push(part);
+    }
+    Ok(place)
+}
+
+/// An ordinary user must be able to fill and to remove it.
+fn make_directory(path: &Path, mode: u32) -> io::Result<()> {
+    fs::create_dir_all(path)
+        .and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode & 0o1777 | 0o700)))
+}
+
+/// Removes what is at and below a path, apart from `kept`. It follows no link.
+fn remove(path: &Path, kept: &BTreeSet<PathBuf>) -> io::Result<()> {
+    match (fs::symlink_metadata(path).map(|it| it.is_dir()), kept.contains(path)) {
+        (Ok(true), true) => fs::read_dir(path)?.try_for_each(|entry| remove(&entry?.path(), kept)),
+        (Ok(true), false) => fs::remove_dir_all(path),
+        (Ok(false), false) => fs::remove_file(path),
+        _ => Ok(()),
+    }
+}
+
+/// Applies a layer, and returns its digest. Owners, set-user-ID bits and devices are left out.
+pub fn apply(layer: impl Read + 'static, root: &Path) -> io::Result<String> {
+    let mut archive = tar::Archive::new(Hashing(decompressed(layer)?, Sha256::new()));
+    // A layer deletes only what is from lower ones.
+    let mut own = BTreeSet::new();
+
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        let (path, kind) = (entry.path()?.into_owned(), entry.header().entry_type());
+        let place = locate(root, &path)?;
+        let Some(directory) = place.parent().filter(|_| place != root) else { continue };
+        own.extend(place.ancestors().take_while(|it| it.starts_with(root)).map(Path::to_owned));
+
+        match (place.file_name().and_then(|name| name.to_str()?.strip_prefix(WHITEOUT)), kind) {
+            (Some("" | "." | ".."), _) => return Err(leads_outside(&path)),
+            (Some(OPAQUE), _) => remove(directory, &own)?,
+            (Some(name), _) => remove(&directory.join(name), &own)?,
+            (None, EntryType::Char | EntryType::Block | EntryType::XGlobalHeader) => {}
+            (None, _) => {
+                if !kind.is_dir() || place.is_symlink() || !place.is_dir() {
+                    remove(&place, &BTreeSet::new())?;
+                }
+                match kind {
+                    EntryType::Directory => make_directory(&place, entry.header().mode()?)?,
+                    EntryType::Link => {
+                        fs::hard_link(locate(root, &entry.link_name()?.unwrap_or_default())?, &place)?
+                    }
+                    EntryType::Fifo => nix::unistd::mkfifo(&place, nix::sys::stat::Mode::S_IRWXU)?,
+                    _ => _ = entry.unpack(&place)?,
+                }
+            }
+        }
+    }
+
+    let mut rest = archive.into_inner();
+    io::copy(&mut rest, &mut io::sink())?;
+    Ok(format!("sha256:{}", hex(&rest.1.finalize())))
+}
+
+/// Gives all directories one time, so that runs do not depend on when an image was unpacked.
+pub fn fix_times(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fix_times(&entry.path())?;
+        }
+    }
+    File::open(directory)?.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000))
+}

@@ -1,0 +1,94 @@
+//! Images as directories, for the simulator. They come from archives, or else from the engine.
+
+mod archive;
+pub mod cache;
+mod layer;
+#[cfg(test)]
+mod tests;
+
+use super::Engine;
+use archive::Archive;
+use serde_json::Value;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The variable with the archives, separated by colons.
+pub const ARCHIVES: &str = "TRIBUNAL_IMAGE_ARCHIVES";
+/// How long the engine may take to build or to save an image.
+pub const ENGINE_TIMEOUT: Duration = Duration::from_secs(1800);
+
+/// An image in the cache.
+#[derive(Debug, Clone)]
+pub struct Image {
+    pub files: PathBuf,
+    /// The defaults of its containers, such as `Env` and `Cmd`.
+    pub config: Value,
+}
+
+impl Image {
+    /// Returns the image with this name from the first archive that has it.
+    pub fn of_archives(name: &str) -> Result<Option<Image>, String> {
+        let list = std::env::var_os(ARCHIVES).unwrap_or_default();
+        let found =
+            std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).find_map(|path| {
+                let image = cache::directory().and_then(|cache| Image::of_archive(&path, name, &cache));
+                image
+                    .map_err(|why| format!("cannot unpack {}, which {ARCHIVES} names: {why}", path.display()))
+                    .transpose()
+            });
+        found.transpose()
+    }
+
+    fn of_archive(path: &Path, name: &str, cache: &Path) -> io::Result<Option<Image>> {
+        let archive = Archive::open(path)?;
+        let Some(manifest) = archive.find(Some(name))? else { return Ok(None) };
+        require_platform(&manifest.config["os"], &manifest.config["architecture"])?;
+
+        let files =
+            cache::entry(cache, &manifest.config["rootfs"]["diff_ids"], |to| archive.unpack(&manifest, to))?;
+        Ok(Some(Image { files, config: manifest.config["config"].clone() }))
+    }
+
+    /// Returns an image of the engine. `obtain` builds or pulls it if it is missing.
+    pub fn of_engine(
+        engine: &Engine,
+        name: &str,
+        obtain: impl FnOnce() -> Result<(), String>,
+    ) -> Result<Image, String> {
+        let inspect = || engine.run(&["image", "inspect", "--", name]);
+        let described = inspect().or_else(|_| {
+            engine
+                .check_running()
+                .map_err(|why| format!("{why}; or name an archive with the image in {ARCHIVES}"))?;
+            obtain().and_then(|()| inspect())
+        })?;
+        Image::of_description(engine, &described).map_err(|error| error.to_string())
+    }
+
+    fn of_description(engine: &Engine, described: &str) -> io::Result<Image> {
+        let image = &serde_json::from_str::<Value>(described)?[0];
+        require_platform(&image["Os"], &image["Architecture"])?;
+
+        let files = cache::entry(&cache::directory()?, &image["RootFS"]["Layers"], |to| {
+            let saved = to.with_extension("tar");
+            let save =
+                ["save", "--output", &saved.to_string_lossy(), image["Id"].as_str().unwrap_or_default()];
+            engine.run_tethered(&save, io::empty(), ENGINE_TIMEOUT).map_err(io::Error::other)?;
+
+            let archive = Archive::open(&saved)?;
+            archive.unpack(
+                &archive.find(None)?.ok_or_else(|| io::Error::other("the engine has saved no image"))?,
+                to,
+            )
+        })?;
+        Ok(Image { files, config: image["Config"].clone() })
+    }
+}
+
+fn require_platform(system: &Value, processor: &Value) -> io::Result<()> {
+    match system == "linux" && processor == "amd64" {
+        true => Ok(()),
+        false => Err(io::Error::other(format!("it is for {system} on {processor}; use one for linux/amd64"))),
+    }
+}

@@ -1,0 +1,52 @@
+//! The user of a container, by the files of its image.
+
+pub struct Account {
+    pub user: u32,
+    pub group: u32,
+    pub home: String,
+}
+
+/// Returns the fields of the line with this name or number, in the format of passwd(5) or group(5).
+fn entry<'t>(text: &'t str, name: &str) -> Vec<&'t str> {
+    let mut lines = text.lines().map(|line| Vec::from_iter(line.split(':')));
+    lines.find(|fields| fields[0] == name || fields.get(2) == Some(&name)).unwrap_or_default()
+}
+
+impl Account {
+    /// Finds `USER` or `USER:GROUP`. A number needs no entry.
+    pub fn find(written: &str, users: &str, groups: &str) -> Result<Account, String> {
+        let (user, group) = written.split_once(':').unwrap_or((written, ""));
+        let user = if user.is_empty() { "0" } else { user };
+        let fields = entry(users, user);
+        let group = if group.is_empty() { fields.get(3).unwrap_or(&"0") } else { group };
+
+        let id = |text: &str, name: &str| {
+            let id = entry(text, name).get(2).unwrap_or(&name).parse();
+            id.map_err(|_| {
+                format!("its image has no user or group {name:?}; correct `user`, or use a number")
+            })
+        };
+        Ok(Account {
+            user: id(users, user)?,
+            group: id(groups, group)?,
+            home: (*fields.get(5).unwrap_or(&"/")).to_owned(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn users_and_groups_have_names_or_numbers() {
+        let find = |written| {
+            let found = Account::find(written, "root:x:0:0::/root:\ndb:x:70:71::/db:", "staff:x:50:");
+            found.map_or("none".to_owned(), |it| format!("{} {} {}", it.user, it.group, it.home))
+        };
+        assert_eq!(
+            ["", "db", "70:staff", "5", "5:6", "bd", "db:stuff"].map(find),
+            ["0 0 /root", "70 71 /db", "70 50 /db", "5 0 /", "5 6 /", "none", "none"]
+        );
+    }
+}

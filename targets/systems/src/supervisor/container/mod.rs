@@ -1,0 +1,223 @@
+//! Does in the simulator what an engine does for one container: its dependencies, its health check, its stop and its restarts.
+//!
+//! One thread enters the image, and starts all programs there. The first thread stays outside, and reports to the harness.
+//! Containers learn each other's states from files in their directories.
+
+mod account;
+mod root;
+
+use super::{
+    ASSERTIONS_VARIABLE, NodeSpec, PROBE_INTERVAL, REPORT_INTERVAL, SLOW_PROBE_INTERVAL, UNPROBED_START, code,
+};
+use crate::command;
+use account::Account;
+use linux::clock::ClockObserver;
+use linux::virtual_time::containers::{Condition, Container, RESTARTED, Restart};
+use linux::virtual_time::internal::{RUN, address_of};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use node::Lease;
+use root::Root;
+use signal_hook::consts::{SIGCHLD, SIGTERM};
+use signal_hook::iterator::Signals;
+use std::error::Error;
+use std::fs;
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, Sender};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+
+/// The files with the state of a container. The last has its exit code.
+const STARTED: &str = "container.started";
+const HEALTHY: &str = "container.healthy";
+const EXITED: &str = "container.exited";
+/// How long a container may take to open a port that only its image declares.
+const WAIT_FOR_PORT_OF_IMAGE: Duration = Duration::from_secs(15);
+/// The first and the longest pause before a restart.
+const RESTART_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
+
+/// Runs a container to its end, and returns its exit code. `node` is its [`NodeSpec`], unless it is a bystander.
+pub fn run(plan: &str, node: &str) -> Result<u8, String> {
+    let mut container: Container = serde_json::from_str(plan).map_err(|error| error.to_string())?;
+    let node = (!container.is_bystander).then(|| serde_json::from_str::<NodeSpec>(node));
+    let node = node.transpose().map_err(|error| error.to_string())?;
+    if let Some(clients) = node.as_ref().and_then(|it| it.variables.address(&it.client_port)) {
+        container.ports = vec![clients.port()];
+    }
+
+    let (ready, is_ready) = mpsc::channel();
+    let exited = Path::new(RUN).join(&container.directory).join(EXITED);
+    let inside = thread::spawn(move || {
+        let ended = Runner::enter(&container).and_then(|runner| runner.run(&ready));
+        ended.map_err(|why| format!("{}: {why}", container.name))
+    });
+    if let Some((node, pid)) = node.zip(is_ready.recv().ok()) {
+        let lease = Lease::begin(None).map_err(|error| error.to_string())?;
+        node.announce(vec![ClockObserver::new(pid)], lease)
+            .map_err(|error| format!("cannot listen for Tribunal's own requests: {error}"))?;
+    }
+
+    let ended =
+        inside.join().unwrap_or_else(|_| Err("a thread has failed; please report this bug".to_owned()));
+    fs::write(exited, ended.as_ref().unwrap_or(&1).to_string()).map_err(|error| error.to_string())?;
+    ended
+}
+
+/// Waits until the containers are in their states on which this one depends. As with Compose, a restart does not wait.
+fn await_dependencies(container: &Container) -> Result<(), String> {
+    let read = |directory: &Path, file| fs::read_to_string(Path::new(RUN).join(directory).join(file)).ok();
+    if read(&container.directory, STARTED).is_some() {
+        return Ok(());
+    }
+
+    for (name, directory, condition) in &container.dependencies {
+        eprintln!("{} waits for {name}", container.name);
+        loop {
+            match (condition, read(directory, EXITED).filter(|code| !code.is_empty()).as_deref()) {
+                (Condition::Started, _) if read(directory, STARTED).is_some() => break,
+                (Condition::Healthy, _) if read(directory, HEALTHY).is_some() => break,
+                (Condition::Completed, Some("0")) => break,
+                (_, Some(code)) => {
+                    let place = directory.display();
+                    return Err(format!(
+                        "it depends on {name}, which has exited with {code}; its output is in {place}"
+                    ));
+                }
+                (_, None) => sleep(PROBE_INTERVAL),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The thread inside the image.
+struct Runner<'r> {
+    container: &'r Container,
+    root: Root,
+    account: Account,
+    stop: Arc<AtomicBool>,
+}
+
+impl Runner<'_> {
+    fn enter(container: &Container) -> Result<Runner<'_>, Box<dyn Error>> {
+        await_dependencies(container)?;
+        let stop = Arc::default();
+        signal_hook::flag::register(SIGTERM, Arc::clone(&stop))?;
+
+        let root = Root::enter(container)?;
+        let [users, groups] =
+            ["/etc/passwd", "/etc/group"].map(|it| fs::read_to_string(it).unwrap_or_default());
+        Ok(Runner { container, root, account: Account::find(&container.user, &users, &groups)?, stop })
+    }
+
+    /// Runs the entry point as often as the restart policy says. `ready` gets its process id.
+    fn run(&self, ready: &Sender<i32>) -> Result<u8, Box<dyn Error>> {
+        let (mut signals, mut pause) = (Signals::new([SIGCHLD, SIGTERM])?, RESTART_PAUSES[0]);
+        loop {
+            let mut entry = self.command(&self.container.command)?;
+            entry.env(ASSERTIONS_VARIABLE, self.root.new_assertions_file()?);
+            let mut child = entry
+                .spawn()
+                .map_err(|error| format!("cannot run {:?} in its image: {error}", entry.get_program()))?;
+            self.root.mark(STARTED)?;
+
+            if self.await_readiness(&mut child) {
+                self.root.mark(HEALTHY)?;
+                ready.send(child.id().cast_signed())?;
+            }
+            while self.goes_on(&mut child) {
+                signals.wait().for_each(drop);
+            }
+
+            let status = self.end(child)?;
+            eprintln!("{} exited: {status}", self.container.name);
+            match self.container.restart {
+                _ if self.stop.load(Ordering::Relaxed) => return Ok(self.code_after_stop(status)),
+                Restart::Never => return Ok(code(status)),
+                Restart::OnFailure if status.success() => return Ok(0),
+                Restart::OnFailure | Restart::Always => self.root.mark(RESTARTED)?,
+            }
+
+            // The machine has its own process ids, so these are the processes that the entry point has left.
+            let _none = kill(Pid::from_raw(-1), Signal::SIGKILL);
+            sleep(pause);
+            pause = (2 * pause).min(RESTART_PAUSES[1]);
+        }
+    }
+
+    /// Returns 0 for the ends that `docker stop` brings about in a sound program.
+    fn code_after_stop(&self, status: ExitStatus) -> u8 {
+        let usual = [1, 128 + self.container.stop.0, 128 + Signal::SIGKILL as i32];
+        if usual.contains(&code(status).into()) { 0 } else { code(status) }
+    }
+
+    fn goes_on(&self, child: &mut Child) -> bool {
+        matches!(child.try_wait(), Ok(None)) && !self.stop.load(Ordering::Relaxed)
+    }
+
+    /// Stops the entry point as `docker stop` does, unless it has exited.
+    fn end(&self, mut child: Child) -> std::io::Result<ExitStatus> {
+        let ((signal, grace), begin) = (self.container.stop, Instant::now());
+        if child.try_wait()?.is_none() {
+            kill(Pid::from_raw(child.id().cast_signed()), Signal::try_from(signal)?)?;
+        }
+        while child.try_wait()?.is_none() && begin.elapsed() < grace {
+            sleep(PROBE_INTERVAL);
+        }
+        child.kill().and_then(|()| child.wait())
+    }
+
+    fn command(&self, words: &[String]) -> Result<Command, String> {
+        let mut command = command::prepare(words, &self.container.working_directory)?;
+        command.env_clear().env("HOME", &self.account.home).envs(self.root.environment(self.container));
+        command.uid(self.account.user).gid(self.account.group);
+        Ok(command)
+    }
+
+    /// Returns whether it has become ready before an exit or a stop.
+    fn await_readiness(&self, child: &mut Child) -> bool {
+        let (begin, mut reported) = (Instant::now(), Instant::now());
+        while self.goes_on(child) {
+            let Err((why, pause)) = self.probe(begin.elapsed()) else { return true };
+            if reported.elapsed() > REPORT_INTERVAL {
+                reported = Instant::now();
+                eprintln!("{} is not ready: {why}", self.container.name);
+            }
+            sleep(pause);
+        }
+        false
+    }
+
+    /// Returns why it is not ready at this age, and when to look again. Ports come first, because entry points often
+    /// run a temporary server without one, which passes the health check.
+    fn probe(&self, age: Duration) -> Result<(), (String, Duration)> {
+        let Container { ports, ports_of_image, health_check, .. } = self.container;
+        let ports = if ports.is_empty() && age < WAIT_FOR_PORT_OF_IMAGE { ports_of_image } else { ports };
+        let is_open = |port: &u16| {
+            TcpStream::connect((Ipv4Addr::LOCALHOST, *port))
+                .or_else(|_| TcpStream::connect((address_of(self.container.host), *port)))
+                .is_ok()
+        };
+
+        match health_check {
+            _ if !ports.is_empty() && !ports.iter().any(is_open) => {
+                Err((format!("it listens on none of the ports {ports:?}"), PROBE_INTERVAL))
+            }
+            Some((words, limit)) => {
+                let passed = self.command(words).and_then(|it| command::run(it, *limit, None)?.success());
+                passed
+                    .map(drop)
+                    .map_err(|why| (format!("its health check fails: {why}"), SLOW_PROBE_INTERVAL))
+            }
+            None if ports.is_empty() && age < UNPROBED_START => {
+                Err(("it has just begun".to_owned(), PROBE_INTERVAL))
+            }
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Makes an image the root of the calling thread, with a layer for its changes, and with its mounts.
+
+use super::super::ASSERTIONS_FOLDER;
+use linux::virtual_time::containers::{Container, Mount, SOURCES, forbid_mounts};
+use linux::virtual_time::internal::{HOME, HOOKS, RUN};
+use nix::mount::MsFlags;
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::statvfs::statvfs;
+use nix::unistd::{chroot, gethostname, sethostname, sync};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+/// Where programs find the folder for their assertions, and the hooks of interpreters.
+const ASSERTIONS: &str = "/.tribunal/assertions";
+const OWN_HOOKS: &str = "/.tribunal/hooks";
+
+/// The directories of the machine that are still needed inside the image. No path of the image leads to them.
+pub struct Root {
+    run: File,
+    own: File,
+    sources: File,
+    /// Has the layers, and outlasts the programs of the machine.
+    home: File,
+}
+
+fn path_of(directory: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", directory.as_raw_fd()).into()
+}
+
+impl Root {
+    pub fn enter(container: &Container) -> Result<Root, String> {
+        let root = Root::of_image(container).map_err(|error| {
+            format!("cannot enter its image, which needs overlayfs and Linux 5.11: {error}")
+        })?;
+
+        // Only now do the links of the image lead where they should. A directory comes before what is below it.
+        for (number, (path, (mount, _))) in container.mounts.iter().enumerate() {
+            root.add(mount, path, number)
+                .map_err(|error| format!("cannot mount {}: {error}", path.display()))?;
+        }
+
+        let seal = || {
+            fs::create_dir_all(&container.working_directory)?;
+            let read_only = container.mounts.iter().filter(|(_, it)| it.1).map(|(path, _)| &**path);
+            read_only.chain(container.is_read_only.then_some(Path::new("/"))).try_for_each(make_read_only)?;
+            forbid_mounts()
+        };
+        seal().map(|()| root).map_err(|error| format!("cannot prepare its files: {error}"))
+    }
+
+    fn of_image(container: &Container) -> io::Result<Root> {
+        unshare(CloneFlags::CLONE_NEWNS)?;
+        let [run, own, sources, home] =
+            [RUN.into(), Path::new(RUN).join(&container.directory), SOURCES.into(), HOME.into()]
+                .map(File::open);
+        let root = Root { run: run?, own: own?, sources: sources?, home: home? };
+
+        let top = Path::new(HOME).join("root");
+        overlay(&Path::new(SOURCES).join("0"), &Path::new(HOME).join("image"), &top)?;
+        ["proc", "dev", "sys"].iter().try_for_each(|it| bind(&Path::new("/").join(it), &top.join(it)))?;
+        mount(Path::new("tmpfs"), &top.join("dev/shm"), MsFlags::empty(), "")?;
+
+        // After the move, the paths that /proc shows to the simulator are those of the image.
+        std::env::set_current_dir(&top)?;
+        mount(Path::new("."), Path::new("/"), MsFlags::MS_MOVE, "")?;
+        chroot(".")?;
+        root.add_own_files(container).map(|()| root)
+    }
+
+    /// Adds the files for names, which a fault can change from outside, and those of assertions and places.
+    fn add_own_files(&self, container: &Container) -> io::Result<()> {
+        container.host_name.iter().try_for_each(sethostname)?;
+        let (own, host_name) = (path_of(&self.own), format!("{}\n", gethostname()?.display()));
+        for (name, text, path) in [
+            (cluster::HOSTS_FILE, &*container.hosts, "/etc/hosts"),
+            (cluster::RESOLVER_FILE, "", "/etc/resolv.conf"),
+            ("etc-hostname", &host_name, "/etc/hostname"),
+        ] {
+            if Path::new(path).is_symlink() {
+                fs::remove_file(path)?;
+            }
+            fs::write(own.join(name), text)?;
+            bind(&own.join(name), Path::new(path))?;
+        }
+
+        fs::create_dir_all(own.join(ASSERTIONS_FOLDER))?;
+        bind(&own.join(ASSERTIONS_FOLDER), Path::new(ASSERTIONS))?;
+        let hooks = path_of(&self.run).join(HOOKS);
+        if hooks.exists() { bind(&hooks, Path::new(OWN_HOOKS)) } else { Ok(()) }
+    }
+
+    fn add(&self, what: &Mount, path: &Path, number: usize) -> io::Result<()> {
+        let layer = path_of(&self.home).join(number.to_string());
+        match what {
+            Mount::Memory => {
+                fs::create_dir_all(path).and_then(|()| mount(Path::new("tmpfs"), path, MsFlags::empty(), ""))
+            }
+            Mount::Text(text) => fs::write(&layer, text).and_then(|()| bind(&layer, path)),
+            Mount::Bind(source) => match path_of(&self.sources).join(source.to_string()) {
+                source if source.is_dir() => overlay(&source, &layer, path),
+                source if !layer.exists() => copy(&source, &layer).and_then(|()| bind(&layer, path)),
+                _ => bind(&layer, path),
+            },
+            Mount::Volume(directory, is_filled) => {
+                let volume = path_of(&self.run).join(directory);
+                fs::create_dir_all(&volume)?;
+                // An engine does this once, long before the power fails.
+                if fs::create_dir(layer).is_ok() {
+                    if *is_filled && path.is_dir() && fs::read_dir(&volume)?.next().is_none() {
+                        copy(&path.canonicalize()?, &volume)?;
+                    }
+                    sync();
+                }
+                bind(&volume, path)
+            }
+        }
+    }
+
+    /// Creates a file in the directory of the container, which others can see.
+    pub fn mark(&self, name: &str) -> io::Result<()> {
+        fs::write(path_of(&self.own).join(name), "")
+    }
+
+    /// Returns a file for the assertions of one start: some libraries empty the file that they get.
+    pub fn new_assertions_file(&self) -> io::Result<PathBuf> {
+        let file = Path::new(ASSERTIONS).join(format!("{}.jsonl", fs::read_dir(ASSERTIONS)?.count() + 1));
+        fs::write(&file, "").map(|()| file)
+    }
+
+    /// Returns the variables of a container, with those that follow from its files.
+    pub fn environment(&self, container: &Container) -> BTreeMap<String, String> {
+        let mut all = container.environment.clone();
+        all.entry("HOSTNAME".to_owned()).or_insert(gethostname().unwrap_or_default().display().to_string());
+        all.insert("ANTITHESIS_OUTPUT_DIR".to_owned(), ASSERTIONS.to_owned());
+        if Path::new(OWN_HOOKS).exists() {
+            let path =
+                all.get("PYTHONPATH").map_or(OWN_HOOKS.to_owned(), |given| format!("{OWN_HOOKS}:{given}"));
+            all.insert("PYTHONPATH".to_owned(), path);
+        }
+        all
+    }
+}
+
+/// Calls mount(2). For a new file system, `source` is its type.
+fn mount(source: &Path, path: &Path, flags: MsFlags, options: &str) -> io::Result<()> {
+    Ok(nix::mount::mount(Some(source), path, Some(source), flags, Some(options))?)
+}
+
+fn bind(source: &Path, path: &Path) -> io::Result<()> {
+    fs::create_dir_all(path.parent().filter(|_| !source.is_dir()).unwrap_or(path))?;
+    if !path.exists() {
+        File::create(path)?;
+    }
+    mount(source, path, MsFlags::MS_BIND | MsFlags::MS_REC, "")
+}
+
+/// Lets the directory `source` appear at `path`, while changes go to `layer`.
+fn overlay(source: &Path, layer: &Path, path: &Path) -> io::Result<()> {
+    let (upper, work) = (layer.join("upper"), layer.join("work"));
+    [&upper, &work, path].into_iter().try_for_each(fs::create_dir_all)?;
+
+    let [lower, upper, work] = [source, &upper, &work].map(Path::display);
+    let options = format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,index=off,xino=off");
+    mount(Path::new("overlay"), path, MsFlags::empty(), &options)
+}
+
+fn make_read_only(path: &Path) -> io::Result<()> {
+    // In a user namespace, a mount must keep these flags.
+    let kept = MsFlags::from_bits_truncate(statvfs(path)?.flags().bits())
+        & (MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC);
+    mount(Path::new("none"), path, MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | kept, "")
+}
+
+/// Copies a file, a link or a directory with its permissions.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let found = fs::symlink_metadata(from)?;
+    if found.is_symlink() {
+        return symlink(fs::read_link(from)?, to);
+    }
+
+    if found.is_dir() {
+        fs::create_dir_all(to)?;
+        fs::read_dir(from)?
+            .try_for_each(|entry| entry.and_then(|it| copy(&it.path(), &to.join(it.file_name()))))?;
+    } else {
+        fs::write(to, fs::read(from)?)?;
+    }
+    fs::set_permissions(to, found.permissions())
+}
