@@ -27,6 +27,7 @@ mod findings;
 mod first_server;
 mod formats;
 mod golden;
+mod images;
 mod imports;
 mod inventory;
 mod journal;

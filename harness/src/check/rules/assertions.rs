@@ -46,7 +46,7 @@ impl Assertion {
         self.hit && (self.condition || self.assert_type != "sometimes") || !self.must_hit
     }
 
-    fn explanation(&self, node: NodeId) -> String {
+    fn explanation(&self, node: &str) -> String {
         let place = self.location["file"]
             .as_str()
             .map(|file| format!(" in {file}, line {},", self.location["begin_line"]));
@@ -62,15 +62,15 @@ impl Assertion {
 pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
     // By message: whether the assertion has held, or need not have been reached.
     let (mut failed, mut is_met, mut evaluated) = (BTreeMap::new(), BTreeMap::<String, bool>::new(), 0);
-    for node in NodeId::all(nodes) {
-        let read = for_each(run, node, |assertion| {
+    for (node, folder) in folders(run, nodes) {
+        let read = for_each(run, &folder, |assertion| {
             evaluated += usize::from(assertion.hit);
             *is_met.entry(assertion.message.clone()).or_default() |= assertion.is_met();
             if assertion.has_failed() {
-                failed.entry(assertion.message.clone()).or_insert_with(|| assertion.explanation(node));
+                failed.entry(assertion.message.clone()).or_insert_with(|| assertion.explanation(&node));
             }
         });
-        read.map_err(|error| format!("cannot read {}: {error}", run.join(folder(node)).display()))?;
+        read.map_err(|error| format!("cannot read {}: {error}", run.join(folder).display()))?;
     }
     if evaluated == 0 {
         return Err("no process has evaluated an assertion of a library of Antithesis".to_owned());
@@ -90,20 +90,28 @@ pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
 /// Returns for the message of each assertion of a run whether it has ever held; nothing if the run has none.
 pub fn held(run: &Path, nodes: u16) -> BTreeMap<String, bool> {
     let mut held = BTreeMap::<String, bool>::new();
-    for node in NodeId::all(nodes) {
-        let _missing = for_each(run, node, |it| *held.entry(it.message.clone()).or_default() |= it.is_met());
+    for (_, folder) in folders(run, nodes) {
+        let _missing =
+            for_each(run, &folder, |it| *held.entry(it.message.clone()).or_default() |= it.is_met());
     }
     held
 }
 
-/// Returns the folder with the assertions of a node, from the run directory.
-fn folder(node: NodeId) -> PathBuf {
-    format!("nodes/n{}/{ASSERTIONS_FOLDER}", node.0).into()
+/// Returns the folders with assertions, from the run directory: that of each node, and of each simulated service that is none.
+fn folders(run: &Path, nodes: u16) -> Vec<(String, PathBuf)> {
+    let of_node = |node: NodeId| (node.to_string(), format!("nodes/n{}/{ASSERTIONS_FOLDER}", node.0).into());
+    let of_service = |directory: PathBuf| {
+        let (name, folder) =
+            (directory.to_str()?.strip_prefix("nodes/service-")?, directory.join(ASSERTIONS_FOLDER));
+        run.join(&folder).exists().then(|| (name.to_owned(), folder))
+    };
+    let services = files::list(run, "nodes").into_iter().flatten().filter_map(of_service);
+    NodeId::all(nodes).into_iter().map(of_node).chain(services).collect()
 }
 
 /// Passes on the assertions in all files of a node. Other lines are events of other kinds, or were cut off by a kill.
-fn for_each(run: &Path, node: NodeId, mut visit: impl FnMut(Assertion)) -> io::Result<()> {
-    for name in files::list(run, folder(node))? {
+fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion)) -> io::Result<()> {
+    for name in files::list(run, folder)? {
         for line in files::lines(files::open_large(run, name)?) {
             if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&line?) {
                 visit(antithesis_assert);

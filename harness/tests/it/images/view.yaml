@@ -17,13 +17,15 @@ services:
       - sh
       - -ec
       - |
-        echo begin; id -u; hostname; pwd; env | grep '^[ABCHP]' | sort
+        echo begin; id -u; hostname; pwd; env | grep '^[BCHP]\|^A=' | sort
         cat /data/first /shared/file /run/bound/file /etc/one /run/secrets/password
         (echo >/shared/file) 2>&1 || echo changed >/run/bound/file
         echo changed >/etc/one
         chown -R service:service /data
         setpriv --reuid service --regid service --groups 7 sh -c 'id; stat -c %U:%G /data; find /data ! -user service'
         setpriv --reuid service setpriv --reuid root id 2>/dev/null || echo there is no way back
+        echo '{"antithesis_assert":{"hit":true,"must_hit":true,"assert_type":"always","message":"it is viewed","condition":${HOLDS:-true}}}' \
+          >>$${ANTITHESIS_OUTPUT_DIR:-/tmp}/sdk.jsonl
         echo end
   store:
     image: $IMAGE

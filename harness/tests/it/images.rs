@@ -1,0 +1,147 @@
+//! Compose files in the simulator.
+
+use crate::applications::Project;
+use crate::test_program::{ProgramResult, install, latest_digest};
+use std::fs;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/images");
+const OF_STORE: &str = "/usr/bin/redis-{server,cli}";
+const OF_SHOP: &str = "/usr/bin/{python3,redis-server} /usr/sbin/{gosu,nginx} /sbin/ldconfig /etc/ld.so.cache /usr/lib/{python3.*,postgresql} \
+                       /usr/share/{postgresql,zoneinfo/UTC} /usr/lib/python3/dist-packages/{psycopg,typing_extensions.py}";
+const STORE: &str = r#"name = "store"
+    compose = "view.yaml"
+    roles.store = 1
+    client = { driver = "redis", role = "store", port = 6379 }
+    guarantees = { set = "all", faults = ["kill", "crash:lost"] }
+    check = [{ name = "assertions", assertions = true }]"#;
+
+/// A project with an image of its own, which is removed on drop.
+struct Services(Project);
+
+impl Services {
+    fn with_image_of(paths: &str) -> Services {
+        let services = Services(Project::votes(STORE));
+        services.shell(&format!(
+            "cp '{FILES}'/* . && mkdir bound && echo mine >bound/file && echo IMAGE=test-image-$$ >.env && . ./.env && ./import.sh $IMAGE {paths}"
+        ));
+        services
+    }
+
+    fn shell(&self, line: &str) -> String {
+        let output = Command::new("bash").args(["-ec", line]).current_dir(self.0.path("")).output();
+        let ended = ProgramResult::of(output.expect("there is a shell"));
+        assert_eq!(ended.code, Some(0), "{line}: {}", ended.transcript());
+        ended.out
+    }
+
+    /// Runs a valid test with images of the engine, and again as a user who has only an archive. The histories must be equal.
+    fn twice(&self, line: &str) {
+        let (project, ordinary) = (&self.0, 1);
+        project.expect(0, line);
+        if !project.path("tribunal").exists() {
+            install(Path::new(env!("CARGO_BIN_EXE_tribunal")), &project.path("tribunal"));
+            self.shell(". ./.env; docker save $(docker images --format '{{.Repository}}' | grep -Ex \"$IMAGE(-view)?\") >images.tar; chmod 777 .; chown -R 1:1 bound");
+        }
+
+        let mut second = Command::new(project.path("tribunal"));
+        second.args(line.split(' ')).current_dir(project.path("")).uid(ordinary).gid(ordinary);
+        second.env("HOME", project.path("")).env_remove("XDG_CACHE_HOME").env("TRIBUNAL_STORE", "other");
+        let ended = ProgramResult::of(
+            second.env("TRIBUNAL_IMAGE_ARCHIVES", "images.tar").output().expect("it starts"),
+        );
+        assert_eq!(ended.code, Some(0), "{}", ended.transcript());
+        assert_eq!(latest_digest(&project.path("store")), latest_digest(&project.path("other")), "{line}");
+    }
+}
+
+impl Drop for Services {
+    fn drop(&mut self) {
+        self.shell(". ./.env; docker compose -f view.yaml -p $IMAGE down --volumes || true; docker rmi $IMAGE-view $IMAGE || true");
+    }
+}
+
+#[test]
+#[ignore = "real: needs root, Docker, Compose and Redis"]
+fn simulated_containers_see_what_those_of_an_engine_see() {
+    let services @ Services(project) = &Services::with_image_of(OF_STORE);
+    let test =
+        "test --compose view.yaml --on sim --time-limit 300ms --nemesis none -- redis-cli -p 16379 ping";
+    assert!(
+        project.expect(0, test).err.contains("store has exited, and its restart policy has started it again")
+    );
+    assert_eq!(fs::read_to_string(project.path("bound/file")).unwrap(), "mine\n");
+
+    let real = services.shell(". ./.env; docker compose -f view.yaml -p $IMAGE run --rm -T view");
+    let simulated = fs::read_to_string(project.path("store/latest/nodes/service-view-1/output.log")).unwrap();
+    assert!(
+        real.contains("uid=999") && real.ends_with("end\n") && simulated.contains(&real),
+        "{real}{simulated}"
+    );
+
+    services.shell("sed -i 's/sleep 1;/exit 7;/' view.yaml");
+    assert!(
+        project
+            .expect(255, test)
+            .err
+            .contains("on prepare, which gets no faults, the container has ended with exit status: 7")
+    );
+    services.shell("sed -i 's/user: service/network_mode: host/' view.yaml");
+    assert!(project.expect(254, test).err.contains("does not support `network_mode` of store"));
+}
+
+#[test]
+#[ignore = "real: needs root, Docker, Compose and Redis"]
+fn volumes_of_simulated_containers_keep_only_synced_data_and_runs_repeat_for_any_user() {
+    let services = Services::with_image_of(OF_STORE);
+    let test = "test app.toml --on sim --seed 1 --rate 20 --time-limit 4s --nemesis-interval 1s --nemesis crash:lost,kill:terminate,sparse";
+    services.twice(test);
+
+    services.shell("printf 'SYNC=no\\nHOLDS=false\\n' >>.env; chown -R 0:0 bound");
+    let found = services.0.expect(1, test).out;
+    assert!(found.contains("lost element") && found.contains("has failed on view-1"), "{found}");
+}
+
+#[test]
+#[ignore = "soak: runs five services many times"]
+fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs() {
+    let services @ Services(project) = &Services::with_image_of(OF_SHOP);
+    project.write(
+        "app.toml",
+        "name = 'shop'\ncompose = 'shop.yaml'\nroles = { api = 1, db = 1, front = 1, pay = 1, queue = 1 }\n\
+         check = [{ name = 'purchases', suite = ['/usr/bin/python3', 'purchases.py'] }]",
+    );
+    let faults = "--nemesis-interval 2s --nemesis kill,crash,partition,request,pause,sparse";
+    for seed in 1..=tiers::scaled(3, 10) {
+        services.twice(&format!("test app.toml --on sim --seed {seed} --time-limit 15s {faults}"));
+    }
+
+    for (bug, symptom) in [("retry", "charges=2"), ("job", "jobs=0")] {
+        services.shell(&format!("echo BUG={bug} >>.env"));
+        project.expect(1, &format!("search --compose shop.yaml --store {bug} --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
+        services.shell(&format!("grep -r --include verdict.json {symptom} {bug}"));
+    }
+}
+
+#[test]
+#[ignore = "soak: needs musl"]
+fn soak_containers_with_musl_have_places() {
+    let services @ Services(project) = &Services::with_image_of("/lib/ld-musl-x86_64.so.1");
+    let races = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/races");
+    services.shell(&format!(
+        "musl-gcc -g -pthread '{races}/sets.c' -o sets; printf '%s\\n' 'name = \"sets\"' 'compose = \"sets.yaml\"' roles.sets=1 '[client]' \
+         'role = \"sets\"' port=8000 >app.toml; sed -n '/^driver/,$p' '{races}/sets.toml' >>app.toml"
+    ));
+    project.write(
+        "sets.yaml",
+        "services: {sets: {image: $IMAGE, command: /sets /data race, volumes: [/data, './sets:/sets']}}",
+    );
+
+    let test = "test app.toml --on sim --seed 1 --rate 20 --time-limit 2s --nemesis none --strike";
+    project.expect(0, &format!("{test} none"));
+    assert!(
+        project.expect(1, &format!("{test} 1s:hold:for=400ms@function:encode")).out.contains("lost element")
+    );
+}
