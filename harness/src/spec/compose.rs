@@ -4,6 +4,7 @@ use super::{EngineOptions, Target, manifests};
 use crate::backends::Form;
 use crate::backends::sim_servers::compose as simulated;
 use cluster::HarnessError;
+use linux::virtual_time::containers::Restart;
 use linux::virtual_time::internal::{PROJECT, is_inside};
 use live::{ComposeFile, ComposeService};
 use std::fmt::Write;
@@ -74,7 +75,12 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
 pub fn announce(system: &SystemSpec, is_simulated: bool) -> Result<(), HarnessError> {
     let application = system.application();
     if is_simulated && let Some(project) = simulated::read(application)? {
-        simulated::load(&project, true)?.1.iter().for_each(|note| tracing::warn!("{note}"));
+        let (containers, mut notes) = simulated::load(&project, false)?;
+        let restarted = containers.machines.values().filter(|it| it.restart != Restart::Never);
+        notes.extend(
+            restarted.map(|it| format!("{} has a restart policy, so its exits are no anomalies", it.name)),
+        );
+        notes.iter().for_each(|note| tracing::warn!("{note}"));
         return Ok(());
     }
     if application.manifests.as_ref().is_some_and(|files| !files.is_empty()) {

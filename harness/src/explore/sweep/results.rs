@@ -305,7 +305,7 @@ pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
 pub fn reproduce_command(runs: &[&TestLine]) -> String {
     const SHORT_LIST: usize = 3;
     let TestLine { test, strikes, subject, run, .. } = runs[0];
-    let words = match (run, subject.seed.filter(|_| !strikes.is_empty())) {
+    let mut words = match (run, subject.seed.filter(|_| !strikes.is_empty())) {
         (Some(run), _) if strikes.len() > SHORT_LIST => vec!["replay".to_owned(), run.display().to_string()],
         (_, Some(seed)) => [
             combination(test),
@@ -314,6 +314,11 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
         .concat(),
         _ => test.clone(),
     };
+
+    // The options that a sweep adds must not become arguments of a test suite.
+    if let Some(at) = words.iter().position(|word| word == "--") {
+        words[at..].rotate_left(combination(test).len().saturating_sub(at));
+    }
     format!("tribunal {}", command::quote_for_shell(&words))
 }
 
@@ -369,6 +374,13 @@ mod tests {
     fn line(seed: u32, verdict: &str, what: &str) -> TestLine {
         let test = ["test", "raft", "--bug", "b", "--seed", &seed.to_string()].map(str::to_owned).to_vec();
         TestLine::of(test, verdict, what)
+    }
+
+    #[test]
+    fn the_seed_comes_before_a_test_suite() {
+        let words = "test a.yaml -- pytest -x --seed 7".split(' ').map(str::to_owned).collect();
+        let line = TestLine::of(words, "invalid", "");
+        assert_eq!(reproduce_command(&[&line]), "tribunal test a.yaml --seed 7 -- pytest -x");
     }
 
     #[test]
