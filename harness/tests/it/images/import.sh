@@ -1,7 +1,7 @@
 #!/bin/bash
 # Makes an image of this machine's files, with the libraries that they need: import.sh NAME PATH...
 set -euo pipefail
-paths=(/usr/bin/{sh,cat,chmod,chown,env,find,grep,hostname,id,mkdir,setpriv,sleep,sort,stat} "${@:2}")
+paths=(/usr/bin/{sh,cat,chmod,chown,env,find,grep,hostname,id,mkdir,setpriv,sleep,sort,stat,sync} "${@:2}")
 mapfile -t libraries < <(find -H "${paths[@]}" -type f \( -executable -o -name '*.so*' \) ! -name 'llvm*' -exec ldd {} + 2>/dev/null |
     grep -o '/[^ ]* (' | cut -d' ' -f1 | sort -u)
 

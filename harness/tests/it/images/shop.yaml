@@ -32,6 +32,7 @@ services:
         if [ ! -s $$PGDATA/PG_VERSION ]; then
           gosu service initdb --auth-local=peer
           echo host all all all trust >>$$PGDATA/pg_hba.conf
+          sync $$PGDATA/pg_hba.conf
           gosu service pg_ctl -o "-c listen_addresses=''" -w start
           gosu service psql postgres -c 'SELECT 1'
           gosu service pg_ctl -m fast -w stop
