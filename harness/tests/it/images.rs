@@ -69,9 +69,9 @@ fn simulated_containers_see_what_those_of_an_engine_see() {
     let services @ Services(project) = &Services::with_image_of(OF_STORE);
     let test =
         "test --compose view.yaml --on sim --time-limit 300ms --nemesis none -- redis-cli -p 16379 ping";
-    assert!(
-        project.expect(0, test).err.contains("store has exited, and its restart policy has started it again")
-    );
+    let warnings = project.expect(0, test).err;
+    assert!(warnings.contains("store has exited, and its restart policy has started it again"), "{warnings}");
+    assert!(warnings.contains("the assertions of the services were not checked"), "{warnings}");
     assert_eq!(fs::read_to_string(project.path("bound/file")).unwrap(), "mine\n");
 
     let real = services.shell(". ./.env; docker compose -f view.yaml -p $IMAGE run --rm -T view");

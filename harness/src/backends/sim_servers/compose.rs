@@ -6,8 +6,10 @@ use linux::virtual_time::containers::{Containers, RESTARTED};
 use live::ComposeFile;
 use live::internal::SimulatedProject;
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 use systems::Application;
+use systems::supervisor::ASSERTIONS_FOLDER;
 
 /// The variable from which the controller gets the definition that stands for a Compose file.
 pub const DEFINITION: &str = "TRIBUNAL_COMPOSE_DEFINITION";
@@ -59,4 +61,13 @@ pub fn restarts(containers: &Containers, run: &Path) -> impl Iterator<Item = Str
             it.directory.display()
         )
     })
+}
+
+/// Returns the warning for a run without a check of assertions, if a container has written some.
+pub fn unchecked_assertions(containers: &Containers, run: &Path) -> Option<&'static str> {
+    let folders = containers.machines.values().map(|it| run.join(&it.directory).join(ASSERTIONS_FOLDER));
+    let mut files = folders.flat_map(fs::read_dir).flatten().flatten();
+    files.any(|file| file.metadata().is_ok_and(|it| it.len() > 0)).then_some(
+        "the assertions of the services were not checked; add a [[check]] with `assertions = true` (`tribunal init --compose`)",
+    )
 }

@@ -69,6 +69,7 @@ impl Backend for Servers {
             text,
             shared: paths::shared(&shared)?,
             services: compose::read(request.system.application())?.map(|it| (it, source)),
+            checks_assertions: request.system.application().has_assertions(),
             has_plain_disks: !request.lossy_disks,
             abilities,
             named_faults,

@@ -37,6 +37,7 @@ pub struct Plan {
     pub shared: Vec<PathBuf>,
     /// The services of its Compose file, with the text of the definition.
     pub services: Option<(SimulatedProject, String)>,
+    pub checks_assertions: bool,
     /// Whether no fault needs disks that can lose data.
     pub has_plain_disks: bool,
     pub abilities: Abilities,
@@ -138,7 +139,13 @@ impl Enclosure for Plan {
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
-        Ok(Box::new(Loaded { layout, command, seed: task.seed, survey: Cell::default() }))
+        Ok(Box::new(Loaded {
+            layout,
+            command,
+            seed: task.seed,
+            checks_assertions: self.checks_assertions,
+            survey: Cell::default(),
+        }))
     }
 }
 
@@ -147,6 +154,7 @@ struct Loaded {
     layout: Layout,
     command: Vec<OsString>,
     seed: u64,
+    checks_assertions: bool,
     survey: Cell<Survey>,
 }
 
@@ -201,6 +209,8 @@ impl Guest for Loaded {
         world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
         compose::restarts(&self.layout.containers, &self.layout.run)
             .for_each(|it| notify(Notice::Warning(&it)));
+        let unchecked = compose::unchecked_assertions(&self.layout.containers, &self.layout.run);
+        unchecked.iter().filter(|_| !self.checks_assertions).for_each(|it| notify(Notice::Warning(it)));
         if let Some(why) = world.without_layer() {
             notify(Notice::Warning(&format!(
                 "some files of this machine are read-only for the nodes, because overlayfs cannot cover them ({why}); \

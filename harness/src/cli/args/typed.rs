@@ -24,7 +24,10 @@ pub fn normalized(words: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let Some(command) = command.filter(is_rewritten) else { return words };
     let mut last = words.iter().position(|word| word == "--").map_or_else(Vec::new, |at| words.split_off(at));
     let own = words.split_off(2);
-    words.extend(options(command, own));
+    // Sweeps take Compose files as a test does.
+    let with_compose =
+        is_of_many_runs(command).then(|| command.clone().arg(Arg::new("compose").long("compose")));
+    words.extend(options(with_compose.as_ref().unwrap_or(command), own));
     // After `test`, these are the words of a command.
     let has_test_options = command.get_name() != "test" && command.get_arguments().any(Arg::is_last_set);
     words.extend(match program.find_subcommand("test") {
@@ -212,6 +215,7 @@ mod tests {
             ),
             ("check --format EDN A_B.edn --initial -1.0", "check --format edn A_B.edn --initial -1"),
             ("search --compose a.yaml -- pytest -w A", "search a.yaml -- -- pytest -w A"),
+            ("sweep --compose a.yaml --compose=b.yaml", "sweep a.yaml:b.yaml"),
             ("test --compose a.yaml -q --compose=b.yaml", "test a.yaml:b.yaml -q"),
             ("list Systems", "list systems"),
         ] {

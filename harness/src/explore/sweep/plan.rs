@@ -257,7 +257,7 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
         + ",sparse";
     let usual = [("--on", "sim"), ("--nemesis-interval", "2s"), ("--time-limit", "20s"), ("--rate", "50")];
 
-    let is_given = |flag: &str| given.iter().any(|option| option.split('=').next() == Some(flag));
+    let is_given = |flag: &str| has_flag(given, flag);
     let added = usual.into_iter().filter(|(flag, _)| !is_given(flag)).chain([("--nemesis", &*faults)]);
     added.flat_map(|(flag, value)| [flag.to_owned(), value.to_owned()]).chain(given.iter().cloned()).collect()
 }
@@ -265,7 +265,7 @@ pub fn with_crash_points(given: &[String]) -> Vec<String> {
 /// Returns the options of all tests: the given ones, and `--swarm` unless they say which faults or operations to run.
 fn options(args: &PlanOptions) -> Result<Vec<String>, HarnessError> {
     let (given, no_swarm) = (&args.test_options, args.no_swarm);
-    let has = |flag: &str| given.iter().any(|option| option.split('=').next() == Some(flag));
+    let has = |flag: &str| has_flag(given, flag);
     if no_swarm && has(SWARM) {
         return Err(HarnessError::new(
             "use --no-swarm",
@@ -327,6 +327,11 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
         true => Err(HarnessError::new("use --bug all", "these systems have no known bugs")),
         false => Ok(combinations),
     }
+}
+
+/// Returns whether the options of a test have a flag. The arguments of its test suite do not count.
+fn has_flag(options: &[String], flag: &str) -> bool {
+    options.iter().take_while(|it| *it != "--").any(|option| option.split('=').next() == Some(flag))
 }
 
 /// Returns the value of `--on` among the options of a test.
@@ -396,7 +401,7 @@ impl Combination {
         for system in &self.systems {
             // Options of the user come later and so take precedence.
             let target = if programs::is_simulated(system) { "sim" } else { "auto" };
-            let chosen = self.options.iter().any(|option| option == "--on" || option.starts_with("--on="));
+            let chosen = has_flag(&self.options, "--on");
             let on = if chosen { Vec::new() } else { vec!["--on".to_owned(), target.to_owned()] };
             for workload in choices("--workload", &self.workloads) {
                 for bug in choices("--bug", &self.bugs) {
@@ -414,7 +419,7 @@ impl Combination {
             ("--seed", "Choose the seeds with --seeds, or in the suite."),
             ("--store", "Use the option --store of `tribunal sweep`."),
         ] {
-            if self.options.iter().any(|option| option.split('=').next() == Some(flag)) {
+            if has_flag(&self.options, flag) {
                 let why = "the sweep sets it for each of them";
                 return Err(HarnessError::new(format!("use {flag} for the tests"), why).advise(advice));
             }

@@ -7,13 +7,13 @@ mapfile -t libraries < <(find -H "${paths[@]}" -type f \( -executable -o -name '
 
 own=$(mktemp -d)
 trap 'rm -r "$own"' EXIT
-mkdir -p "$own"/root/{etc,run,tmp,var}
-chmod 1777 "$own/root/tmp"
-ln -s usr/bin "$own/root/bin"
-ln -s /run "$own/root/var/run"
-printf 'root:x:0:0::/root:/bin/sh\nservice:x:999:998::/home/service:/bin/sh\n' >"$own/root/etc/passwd"
-printf 'root:x:0:\nservice:x:998:\n' >"$own/root/etc/group"
+mkdir -p "$own"/files/{etc,run,tmp,var}
+chmod 1777 "$own/files/tmp"
+ln -s usr/bin "$own/files/bin"
+ln -s /run "$own/files/var/run"
+printf 'root:x:0:0::/root:/bin/sh\nservice:x:999:998::/home/service:/bin/sh\n' >"$own/files/etc/passwd"
+printf 'root:x:0:\nservice:x:998:\n' >"$own/files/etc/group"
 
 tar -chf "$own/tar" --exclude={test,bitcode,man,'config-*'} -C / "${paths[@]#/}" "${libraries[@]#/}"
-tar -rf "$own/tar" -C "$own/root" .
+tar -rf "$own/tar" -C "$own/files" .
 docker import "$own/tar" "$1"
