@@ -191,7 +191,7 @@ impl<'h> FaultSpan<'h> {
             (_, Fault::Skew { .. } | Fault::Sicken { .. } | Fault::Press { .. } | Fault::Impair { .. }) => {
                 (kind == Kind::of(later.fault), false)
             }
-            _ => (false, false),
+            (_, other) => (other.repaired_alone().as_ref() == Some(self.fault), true),
         };
         if !done || !matters {
             return None;

@@ -73,7 +73,7 @@ fn run(command: Command) -> ExitCode {
         Command::Test(args) => test::test(*args).into(),
         Command::Up(args) => up::up(*args).into(),
         Command::Fault { args, .. } => up::fault(&args),
-        Command::Steps(args) => steps::steps(*args).into(),
+        Command::Steps { args, pairs } => steps::steps(*args, pairs).into(),
         Command::Maelstrom { command: MaelstromCommand::Test { args, .. } } => maelstrom::test(&args).into(),
         Command::Record(args) => test::record(args.spec()).into(),
         Command::Machine => vm::run_guest(),

@@ -3,25 +3,28 @@
 use super::args::TestArgs;
 use super::exit::Exit;
 use super::terminal::{self, signals};
-use crate::explore::steps::{Finding, LeftOut, Row, Step, Steps, WAYS};
+use crate::explore::steps::{Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
 use crate::report::count::counted;
 use crate::spec::faults::registry;
 use crate::spec::{Faults, setup};
 use cluster::{HarnessError, Roles};
+use rayon::prelude::*;
 use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 
 /// Prints a row for each request and way of failing. Returns `Exit::Invalid` if one breaks a rule.
-pub fn steps(args: TestArgs) -> Exit {
+pub fn steps(args: TestArgs, tries_pairs: bool) -> Exit {
     terminal::start_logging();
     let command = args.command.clone();
-    let (ways, roles) = match ways_and_roles(args) {
+    let (ways, roles, seed) = match setting(args, tries_pairs) {
         Ok(found) => found,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
 
     let explored = signals::stop_flag().and_then(|stop| {
-        let options = options_of_up(std::env::args().skip(2));
-        explore(&Steps { options, command, roles, stop: &stop }, &ways)
+        let options = options_of_runs(std::env::args().skip(2), seed.is_some());
+        explore(&Steps { runner: Runner { options, command, seed }, roles, stop: &stop }, &ways, tries_pairs)
     });
     match explored {
         Ok((rows, left_out)) => conclude(&rows, &left_out),
@@ -29,8 +32,8 @@ pub fn steps(args: TestArgs) -> Exit {
     }
 }
 
-/// Returns the ways in which requests are to fail, and the roles of the system.
-fn ways_and_roles(args: TestArgs) -> Result<(Vec<String>, Roles), HarnessError> {
+/// Returns the ways in which requests are to fail, the roles of the system, and the seed of exact runs.
+fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Option<u64>), HarnessError> {
     let (spec, _) = super::test::spec_of(TestArgs { command: Vec::new(), ..args })?;
     let refused = |why: String| HarnessError::new("use these ways of failing", why);
     let list = match &spec.faults {
@@ -40,6 +43,11 @@ fn ways_and_roles(args: TestArgs) -> Result<(Vec<String>, Roles), HarnessError> 
     };
 
     let system = setup::system(&spec)?;
+    let seed =
+        spec.on.clone().for_system(&system).properties().has_crash_points.then(|| spec.seed.unwrap_or(1));
+    if tries_pairs && seed.is_none() {
+        return Err(HarnessError::new("use --pairs", "it needs --on sim"));
+    }
     for way in list.split(',') {
         let requests = registry(&system).parse(way).map_err(|error| refused(error.to_string()))?;
         if requests.iter().any(|it| it.intent.kind.name() != "request" || it.intent.variant.is_none()) {
@@ -48,34 +56,45 @@ fn ways_and_roles(args: TestArgs) -> Result<(Vec<String>, Roles), HarnessError> 
             )));
         }
     }
-    Ok((list.split(',').map(|way| way.trim().to_owned()).collect(), system.application().roles.clone()))
+    Ok((list.split(',').map(|way| way.trim().to_owned()).collect(), system.application().roles.clone(), seed))
 }
 
 /// Returns the words that the user has typed before the command, without those that are for `steps` itself.
-fn options_of_up(words: impl Iterator<Item = String>) -> Vec<String> {
+fn options_of_runs(words: impl Iterator<Item = String>, is_exact: bool) -> Vec<String> {
     let (mut words, mut options) = (words.take_while(|word| word != "--"), Vec::new());
     while let Some(word) = words.next() {
         match &*word {
             "--nemesis" => drop(words.next()),
-            "--json" => {}
+            "--json" | "--pairs" => {}
+            "--seed" if is_exact => drop(words.next()),
+            _ if is_exact && word.starts_with("--seed=") => {}
             _ if word.starts_with("--nemesis=") => {}
             _ => options.push(word),
         }
     }
+    // The run ends with its command.
+    if is_exact && !options.iter().any(|it| it.replace('_', "-").starts_with("--time-limit")) {
+        options.push("--time-limit=10m".to_owned());
+    }
     options
 }
 
-fn explore(steps: &Steps<'_>, ways: &[String]) -> Result<(Vec<Row>, Vec<LeftOut>), HarnessError> {
-    let (requests, mut left_out) = steps.learn()?;
-    let applies = |step: &Step, way: &str| {
-        step.is_http() || !["status", "twice"].iter().any(|of_http| way.contains(of_http))
-    };
-    let pairs = requests.iter().flat_map(|step| ways.iter().map(move |way| (step, way)));
-    let pairs = Vec::from_iter(pairs.filter(|(step, way)| applies(step, way)));
+/// A request, and how it fails.
+type Failure<'f> = (&'f Step, &'f str);
 
-    let more: usize = left_out.iter().map(|it| it.count).sum();
-    let more = if more > 0 { format!(", and {more} more that are left out") } else { String::new() };
-    left_out.extend(requests.iter().filter(|step| !ways.iter().any(|way| applies(step, way))).map(|step| {
+/// Returns the failures to try for these requests, and adds the others to `left_out`.
+fn failures<'f>(
+    requests: &'f [Step],
+    ways: &'f [String],
+    is_exact: bool,
+    left_out: &mut Vec<LeftOut>,
+) -> Vec<Failure<'f>> {
+    let mut all = Vec::from_iter(
+        requests
+            .iter()
+            .flat_map(|step| ways.iter().filter(|way| step.can_fail(way)).map(move |way| (step, &**way))),
+    );
+    left_out.extend(requests.iter().filter(|step| !ways.iter().any(|way| step.can_fail(way))).map(|step| {
         LeftOut {
             name: step.name.clone(),
             count: 1,
@@ -83,24 +102,82 @@ fn explore(steps: &Steps<'_>, ways: &[String]) -> Result<(Vec<Row>, Vec<LeftOut>
             is_repetition: false,
         }
     }));
-    let (count, runs) = (counted(requests.len(), "request", "requests"), counted(pairs.len(), "run", "runs"));
+
+    let is_lost = is_exact && ways.iter().any(|way| way == "request:lose");
+    let count =
+        all.extract_if(.., |(step, way)| is_lost && step.is_undone && *way == "request:lose-reply").count();
+    left_out.extend((count > 0).then(|| LeftOut {
+        name: "lost replies inside transactions".to_owned(),
+        count,
+        why: "the rollback makes them the same as lost requests".to_owned(),
+        is_repetition: true,
+    }));
+    all
+}
+
+fn explore(
+    steps: &Steps<'_>,
+    ways: &[String],
+    tries_pairs: bool,
+) -> Result<(Vec<Row>, Vec<LeftOut>), HarnessError> {
+    let (requests, mut left_out) = steps.learn()?;
+    let more: usize = left_out.iter().map(|it| it.count).sum();
+    let more = if more > 0 { format!(", and {more} more that are left out") } else { String::new() };
+    let single = failures(&requests, ways, steps.runner.is_exact(), &mut left_out);
+    let (count, runs) =
+        (counted(requests.len(), "request", "requests"), counted(single.len(), "run", "runs"));
     terminal::print(&format!("{count} between nodes{more}; {runs}\n\n"));
 
-    let width = requests.iter().map(|step| step.name.chars().count()).max().unwrap_or(0);
-    let way_width = ways.iter().map(|way| way.trim_start_matches("request:").len()).max().unwrap_or(0);
-    let try_out = |(step, way): (&Step, &String)| {
-        let row = steps.try_out(step, way)?;
-        let result = match &row.result {
-            Finding::Holds => "holds".to_owned(),
-            Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
-            Finding::Unknown(why) => format!("unknown: {why}"),
-            Finding::Skipped(why) => format!("skipped: {why}"),
-        };
-        terminal::print(&format!("{:width$}  {:way_width$}  {result}\n", row.request, row.way));
-        terminal::data(|| json!(row));
-        Ok(row)
+    let mut rows = try_all(steps, &Vec::from_iter(single.iter().map(|it| (None, *it))))?;
+    if tries_pairs {
+        let (mut pairs, mut further) = (Vec::new(), Vec::new());
+        for (first, row) in single.iter().zip(&rows).filter(|(_, row)| row.result == Finding::Holds) {
+            pairs.extend(
+                failures(&row.later.0, ways, true, &mut further)
+                    .into_iter()
+                    .map(|second| (Some(*first), second)),
+            );
+            further.extend(row.later.1.iter().cloned());
+        }
+        left_out.extend(further.into_iter().filter(|it| !it.is_repetition));
+        terminal::print(&format!("\n{}\n\n", counted(pairs.len(), "pair", "pairs")));
+        rows.extend(try_all(steps, &pairs)?);
+    }
+    Ok((rows, left_out))
+}
+
+/// Tries failures, each perhaps after an earlier one, and prints their rows in order. Exact runs use all processors.
+fn try_all(steps: &Steps<'_>, all: &[(Option<Failure<'_>>, Failure<'_>)]) -> Result<Vec<Row>, HarnessError> {
+    let width = all.iter().map(|(_, (step, _))| step.name.chars().count()).max().unwrap_or(0);
+    let way_width =
+        all.iter().map(|(_, (_, way))| way.trim_start_matches("request:").len()).max().unwrap_or(0);
+    let rows = Mutex::new((Vec::new(), BTreeMap::new()));
+
+    let try_out = |place: usize| {
+        let (earlier, (step, way)) = all[place];
+        let row = steps.try_out(earlier, step, way)?;
+        let (printed, early) = &mut *rows.lock().unwrap_or_else(PoisonError::into_inner);
+        early.insert(place, row);
+
+        while let Some(row) = early.remove(&printed.len()) {
+            let result = match &row.result {
+                Finding::Holds => "holds".to_owned(),
+                Finding::Breaks(rules) => format!("BREAKS: {}", rules.join("; ")),
+                Finding::Unknown(why) => format!("unknown: {why}"),
+                Finding::Skipped(why) => format!("skipped: {why}"),
+            };
+            terminal::print(&format!("{:width$}  {:way_width$}  {result}\n", row.request, row.way));
+            terminal::data(|| json!(row));
+            printed.push(row);
+        }
+        Ok::<(), HarnessError>(())
     };
-    Ok((pairs.into_iter().map(try_out).collect::<Result<_, _>>()?, left_out))
+    if steps.runner.is_exact() {
+        (0..all.len()).par_bridge().try_for_each(try_out)
+    } else {
+        (0..all.len()).try_for_each(try_out)
+    }?;
+    Ok(rows.into_inner().unwrap_or_else(PoisonError::into_inner).0)
 }
 
 /// Prints what was left out, how to repeat each failure, and the verdict.

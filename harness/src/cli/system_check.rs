@@ -155,7 +155,8 @@ fn try_workloads(
         let has_operations = first.is_some_and(|(name, _)| check.applies_to(name));
         let needs_none = check.is_live()
             && !matches!(check.method, Method::Output(When::Eventually, _) | Method::Progress(..));
-        (has_operations || needs_none) && check.method != Method::Assertions
+        (has_operations || needs_none)
+            && !matches!(check.method, Method::Assertions { .. } | Method::TestCommands { .. })
     };
     let (checks, untried): (Vec<Check>, Vec<Check>) = rules.checks.iter().cloned().partition(is_tried);
     let live = LiveChecks::start(&checks, definition, cluster, &run.path, (&Arc::default(), &unstopped))?;

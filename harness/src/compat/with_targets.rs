@@ -65,6 +65,7 @@ macro_rules! test_args {
                     disk_model: None,
                     processors: None,
                     strikes: Vec::new(),
+                    steps: Vec::new(),
                     first_start: None,
                     chosen_defaults: Default::default(),
                 }

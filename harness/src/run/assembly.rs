@@ -151,7 +151,7 @@ impl Assembly {
         let given = results::variant(list, test.spec.seed.map(|seed| seed.to_string()));
         let seed = test.spec.seed.unwrap_or_else(random_seed);
 
-        let mut spec = scenario::draw(test.spec, &system, seed)?;
+        let mut spec = faults::with_rate_of_applications(scenario::draw(test.spec, &system, seed)?, &system);
         spec.nodes = setup::given_nodes(&spec, &system)?;
         let (spec, rng) = (swarm::draw(spec, &system, seed), Rng::new(seed));
         // Both may have drawn settings of the definition.
@@ -184,9 +184,10 @@ impl Assembly {
         let mut checks = rules.checks_of(&spec, workload.name);
         if let Some(name) = &test.only_check {
             // A suite may be what gives the nodes the work that the check looks for.
-            let needs_load =
-                checks.iter().any(|it| it.name == *name && matches!(it.method, Method::Progress(..)));
-            checks.retain(|it| it.name == *name || needs_load && matches!(it.method, Method::Suite { .. }));
+            let needs_load = checks.iter().any(|it| {
+                it.name == *name && matches!(it.method, Method::Progress(..) | Method::Assertions { .. })
+            });
+            checks.retain(|it| it.name == *name || needs_load && it.is_load());
         }
         let operations =
             own.or_else(|| (workload.name == NONE).then(Vec::new)).filter(|_| test.workload.is_none());

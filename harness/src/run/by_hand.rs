@@ -9,7 +9,7 @@ use crate::spec::faults::FaultPlanner;
 use crate::spec::rules::client_variables;
 use cluster::internal::FaultSupport;
 use cluster::{Cluster, HarnessError};
-use history::internal::Kind;
+use history::internal::{self, Kind};
 use history::naming::with_nodes;
 use history::{Event, Fault, Injection, Rng, Time};
 use linux::lineage::{Lineage, Role};
@@ -188,6 +188,8 @@ pub struct ByHand {
     /// The faults whose callers have left without a result, and the results since then that show no effect. `heal` gets both.
     waiting: Vec<Fault>,
     unreported: Vec<Response>,
+    /// The kinds of the faults that last until `heal`.
+    staying: BTreeSet<Kind>,
     /// Keeps the address in [`SOCKET_VARIABLE`] valid.
     _directory: File,
     /// Keeps the thread alive whose network namespace was announced.
@@ -199,6 +201,8 @@ struct Caller {
     since: Instant,
     /// Its faults that have no result yet.
     open: Vec<Fault>,
+    /// All of its faults.
+    injected: Vec<internal::Fault>,
     /// The kinds to repair when it closes its connection; `None` if its faults stay.
     scope: Option<BTreeSet<Kind>>,
     /// Whether it has requested a repair, which gives each fault a result.
@@ -283,6 +287,7 @@ impl ByHand {
             earlier: Vec::new(),
             waiting: Vec::new(),
             unreported: Vec::new(),
+            staying: BTreeSet::new(),
             _directory: directory,
             _beside_clients: alive,
         })
@@ -303,7 +308,12 @@ impl ByHand {
             caller.send(&Response::Done);
             match caller.scope {
                 Some(_) => self.earlier.push(caller),
-                None => self.waiting.extend(caller.open),
+                None => {
+                    self.waiting.extend(caller.open);
+                    self.staying.extend(
+                        caller.injected.iter().filter(|it| !it.is_repair()).map(internal::Fault::kind),
+                    );
+                }
             }
         }
         if self.caller.is_some() {
@@ -312,12 +322,35 @@ impl ByHand {
 
         if let Some(place) = self.earlier.iter().position(Caller::has_left) {
             let mut caller = self.earlier.remove(place);
-            let repairs =
-                caller.scope.take().into_iter().flatten().map(|kind| Step::repair(at, &kind)).collect();
-            self.caller = Some(Caller { is_repairing: true, ..caller });
+            let kinds = caller.scope.take().into_iter().flatten();
+            let repairs = kinds
+                .flat_map(|kind| self.repairs(&caller, kind))
+                .map(|repair| Step::exact(at, repair))
+                .collect();
+            self.caller = Some(Caller { is_repairing: true, injected: Vec::new(), ..caller });
             return Plan(repairs);
         }
         self.listener.accept().map(|(stream, _)| self.begin_request(stream, at, injected)).unwrap_or_default()
+    }
+
+    /// Returns what ends the faults of one kind of a caller. Those of other callers stay, if the kind allows that.
+    fn repairs(&self, caller: &Caller, kind: Kind) -> Vec<internal::Fault> {
+        let has_others = self
+            .earlier
+            .iter()
+            .flat_map(|it| &it.scope)
+            .chain([&self.staying])
+            .any(|kinds| kinds.contains(&kind));
+        if !has_others || !live::internal::is_repaired_alone(&kind) {
+            return vec![internal::Fault::Repair(kind)];
+        }
+        let repair = |fault: &internal::Fault| match fault {
+            internal::Fault::Open(fault) if fault.kind == kind => {
+                Some(internal::Fault::Open(fault.clone().own_repair()))
+            }
+            _ => None,
+        };
+        caller.injected.iter().filter_map(repair).collect()
     }
 
     /// Reads the request of a new caller, and returns its steps.
@@ -341,9 +374,16 @@ impl ByHand {
             false => list.trim().split(',').map(|item| Ok(Step::inject(at, self.intent(item)?))).collect(),
         });
 
-        let mut caller =
-            Caller { stream, since: Instant::now(), open: Vec::new(), scope: None, is_repairing };
+        let mut caller = Caller {
+            stream,
+            since: Instant::now(),
+            open: Vec::new(),
+            injected: Vec::new(),
+            scope: None,
+            is_repairing,
+        };
         if is_repairing {
+            self.staying.clear();
             caller.open = std::mem::take(&mut self.waiting);
             self.session.reported_without_effect.fetch_add(self.unreported.len(), Ordering::Relaxed);
             self.unreported.drain(..).for_each(|response| caller.send(&response));
@@ -371,7 +411,10 @@ impl ByHand {
         let (Event::Inject(requested) | Event::Injected { fault: requested, .. }) = event else { return };
         let fault = self.named(requested);
         let Event::Injected { result, .. } = event else {
-            return self.caller.iter_mut().for_each(|caller| caller.open.push((**requested).clone()));
+            return self.caller.iter_mut().for_each(|caller| {
+                caller.open.push((**requested).clone());
+                caller.injected.push((**requested).clone().into());
+            });
         };
         let response = match (**result).clone() {
             Injection::Installed(evidence) => Response::Installed { fault, evidence: evidence.0 },

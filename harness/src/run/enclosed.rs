@@ -6,7 +6,7 @@ use super::{PreparedTest, Reporter, program};
 use crate::backends::Deployed;
 use crate::backends::interface::{Enclosure, Guest, Interior, Task};
 use crate::spec::TestSpec;
-use crate::spec::faults::strikes;
+use crate::spec::faults::{steps, strikes};
 use crate::store::observations::{self, Observations};
 use crate::store::run_directory::TestFile;
 use cluster::HarnessError;
@@ -77,6 +77,8 @@ impl PreparedTest {
         let files =
             inside.files().into_iter().map(|(file, name)| (file.clone(), self.run_directory.path.join(name)));
         let ambushes = strikes::parse(&spec, &self.assembly.system)?.iter().map(strikes::ambush).collect();
+        let has_requests = self.faults.kinds.iter().any(|it| it.name() == "request")
+            || spec.strikes.iter().any(|it| it.contains(":request"));
         let task = Task {
             system: &spec.system,
             store: &spec.store,
@@ -98,6 +100,7 @@ impl PreparedTest {
                 .requested
                 .has_places(&spec)
                 .then_some(Watch { ambushes, survey: spec.survey }),
+            requests: has_requests.then(|| steps::failures(&spec, &self.assembly.system)).transpose()?,
             branch: spec.branch.first().map(|branch| (Time::ZERO + branch.at, branch.seed)),
         };
         let guest = enclosure.load(task, &mut |notice| pass_on(notice, reporter), stop)?;
@@ -217,9 +220,10 @@ fn inside(spec: TestSpec, Interior { on, store, inputs }: Interior) -> TestSpec 
     let fail_fast = Some(spec.fail_fast.unwrap_or(false));
     // Otherwise the host copies the enclosure for the branch.
     let branch = if on.properties().replays_exactly { spec.branch.clone() } else { Vec::new() };
-    // The world has the strikes. If the controller knew them, they would change the run before their time.
+    // The world has the strikes and the steps. If the controller knew them, they would change the run before their time.
     let strikes = Vec::from_iter(spec.strikes.first().map(|_| strikes::NONE.to_owned()));
-    TestSpec { on, store, fail_fast, branch, strikes, survey: None, ..spec }.naming_copies(&inputs)
+    let steps = Vec::from_iter(spec.steps.first().map(|_| steps::NONE.to_owned()));
+    TestSpec { on, store, fail_fast, branch, strikes, steps, survey: None, ..spec }.naming_copies(&inputs)
 }
 
 fn pass_on(notice: Notice<'_>, reporter: &mut dyn Reporter) {

@@ -17,7 +17,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     let TestSpec {
         system, set, client_option, on, workload, command, expect, keys, key_dist, ops_per_key, txn_length, lease, retry, faults,
         swarm, delay_threads, allow_missing, operations, nodes, concurrency, rate, time_limit, chosen_defaults, nemesis_interval,
-        disk_model, processors, first_start, strikes, survey: _, timeout, late_answers, seed, branch, bug, no_heal, fail_fast,
+        disk_model, processors, first_start, strikes, steps, survey: _, timeout, late_answers, seed, branch, bug, no_heal, fail_fast,
         store, time_budget, keep_data,
     } = args;
     let mut words = Words(vec!["test".to_owned(), system.clone()]);
@@ -50,6 +50,7 @@ pub fn words(args: &TestSpec) -> Vec<String> {
     });
 
     words.branches(branch);
+    words.if_some("--step", Some(steps.join(",")).filter(|list| !list.is_empty()));
     words.if_some("--strike", Some(strikes.join(",")).filter(|list| !list.is_empty()));
     words.if_some("--processors", processors.filter(|count| Some(*count) != args.drawn_processors()));
     words.flag("--delay-threads", *delay_threads);

@@ -62,10 +62,30 @@ pub fn find(system: &str, on: &Target) -> Result<SystemSpec, HarnessError> {
     }
 
     let engine = on.engine().cloned().unwrap_or_default();
-    let outline = Outline::of(Path::new(system), &engine.command)?;
+    let mut outline = Outline::of(Path::new(system), &engine.command)?;
     let home = outline.files[0].parent().map(Path::to_owned);
-    let definition = Description::parse(&outline.text(home.as_deref()), home);
-    Ok(SystemSpec::Defined(Arc::new(definition.map_err(|why| unreadable(Path::new(system), why))?)))
+    let parse = |text: String| {
+        let definition =
+            Description::parse(&text, home.clone()).map_err(|why| unreadable(Path::new(system), why))?;
+        Ok(SystemSpec::Defined(Arc::new(definition)))
+    };
+    let plain = parse(outline.text(home.as_deref()))?;
+    let is_simulated = on.clone().for_system(&plain).properties().has_crash_points;
+    let testers =
+        if is_simulated { simulated::with_test_commands(plain.application())? } else { Default::default() };
+    if testers.is_empty() {
+        return Ok(plain);
+    }
+
+    // A service with tests and without a port is a client. A power cut there would lose its records, and accuse the system.
+    let is_tested = |service: &ComposeService| testers.get(&service.name) != Some(&false);
+    if outline.services.iter().any(is_tested) {
+        outline.services.retain(is_tested);
+    }
+    parse(
+        outline.text(home.as_deref())
+            + "\n[[check]]\nname = \"the test commands succeed\"\ntest_commands = true\n",
+    )
 }
 
 /// Warns of what the runs of a system can change outside of their projects, for runs whose own warnings are not shown.

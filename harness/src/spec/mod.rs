@@ -136,6 +136,9 @@ pub struct TestSpec {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strikes: Vec<String>,
+    /// The requests of the command that fail in its one run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) steps: Vec<String>,
     /// Which places the run notes for a search. That changes no history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) survey: Option<Depth>,
@@ -211,6 +214,7 @@ impl TestSpec {
             processors: None,
             first_start: None,
             strikes: Vec::new(),
+            steps: Vec::new(),
             survey: None,
             delay_threads: false,
             allow_missing: false,
@@ -269,10 +273,24 @@ impl TestSpec {
         Some(if holds { count.max(2) } else { count })
     }
 
+    fn can_have_steps(&self) -> bool {
+        // `shrink` writes the list of requests as a plan.
+        let lacks_faults =
+            self.faults == Faults::Default || self.faults.list() == Some("none") || self.operations.is_some();
+        let is_alone =
+            lacks_faults && !self.swarm && self.workload.as_ref().is_none_or(|it| it == workloads::own::NONE);
+        is_alone && !self.command.is_empty() && self.on.properties().has_crash_points
+    }
+
     /// Refuses options that the run would ignore although they change what is tested.
     pub(crate) fn refuse_without_effect(&self) -> Result<(), HarnessError> {
         let (on, branch) = (self.on.properties(), &self.branch);
         let refusals = [
+            (
+                !self.steps.is_empty() && !self.can_have_steps(),
+                "--step",
+                "it requires --on sim and a command after --, and excludes other faults and workloads",
+            ),
             (!branch.is_empty() && !on.replays_exactly, "--branch", "it requires --on sim or --on vm"),
             (
                 !self.command.is_empty() && on.has_copies,

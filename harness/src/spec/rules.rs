@@ -21,11 +21,15 @@ const LONG_TIMEOUT: Duration = Duration::from_secs(600);
 /// The names of Tribunal's own reports in every run.
 const TAKEN: [&str; 5] = ["own-faults", "coverage", "availability", "deaths", "operations"];
 
+/// The name of the check that the command of a test becomes.
+pub const OF_COMMAND: &str = "the command succeeds";
+
 /// The workloads and checks of a definition.
 #[derive(Debug, Default)]
 pub struct Rules {
     pub workloads: BTreeMap<String, OwnWorkload>,
     pub checks: Vec<Check>,
+    has_compose: bool,
 }
 
 /// A rule of the user, and how it is checked.
@@ -35,7 +39,7 @@ pub struct Check {
     /// Where it is written, for messages.
     pub place: String,
     /// The workload to which it applies; `None` for all.
-    workload: Option<String>,
+    pub workload: Option<String>,
     pub method: Method,
     /// The command of methods that have one.
     pub command: Vec<String>,
@@ -61,8 +65,12 @@ pub enum Method {
     Progress(String, Vec<NodeId>),
     /// After all repairs, the command must print the same for each member of this role, or of the cluster.
     Replicas(Option<Vec<NodeId>>),
-    /// No assertion of a process may fail.
-    Assertions,
+    /// No assertion of a process may fail. Unless the definition has requested this, there need be none.
+    Assertions { is_requested: bool },
+    /// The test commands in the containers must succeed. The seed chooses among them.
+    TestCommands { seed: u64 },
+    /// The command must succeed once, and the main phase ends with it.
+    Scenario,
 }
 
 /// Returns how a section is checked, and the command of that method.
@@ -85,11 +93,12 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         model.clone().map(|words| (of_model, words)),
         log.clone().map(|pattern| (Method::Log(pattern), Vec::new())),
         section.progress.clone().map(|pattern| (Method::Progress(pattern, nodes), Vec::new())),
-        section.assertions.then_some((Method::Assertions, Vec::new())),
+        section.assertions.then_some((Method::Assertions { is_requested: true }, Vec::new())),
+        section.test_commands.then_some((Method::TestCommands { seed: 0 }, Vec::new())),
     ];
     let Ok([(method, words)]) = <[_; 1]>::try_from(Vec::from_iter(methods.into_iter().flatten())) else {
         return Err(
-            "it needs exactly one of `command`, `suite`, `model`, `log`, `progress`, `replicas` and `assertions = true`"
+            "it needs exactly one of `command`, `suite`, `model`, `log`, `progress`, `replicas`, `assertions = true` and `test_commands = true`"
                 .to_owned(),
         );
     };
@@ -98,7 +107,7 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
     let has_model_keys = operations.is_some() || ignore.is_some() || partition_by.is_some();
     let is_of_nodes = matches!(method, Method::Progress(..) | Method::Replicas(_));
     let is_repeated = command.is_some() && when != When::History || is_of_nodes;
-    let has_command = !matches!(method, Method::Log(_) | Method::Progress(..) | Method::Assertions);
+    let has_command = !matches!(method, Method::Log(_) | Method::Progress(..) | Method::Assertions { .. });
     let lacks_program = words.first().is_none_or(|program| program.trim().is_empty());
     let mistakes = [
         (has_output_keys && command.is_none(), "`when` and `output` need `command`"),
@@ -109,7 +118,11 @@ fn method(section: &CheckSection, definition: &Description) -> Result<(Method, V
         ),
         (section.role.is_some() && !is_of_nodes, "`role` needs `progress` or `replicas`"),
         (section.timeout.is_some() && !has_command, "`timeout` needs a command"),
-        (has_command && lacks_program, "its command is empty"),
+        (
+            section.test_commands && definition.application().compose.is_none(),
+            "`test_commands` needs `compose`",
+        ),
+        (has_command && lacks_program && !section.test_commands, "its command is empty"),
         (
             uses_history && when == When::Always,
             "the history is incomplete during the run: use when = \"eventually\" or \"history\"",
@@ -178,9 +191,16 @@ impl Check {
             self.method,
             Method::Output(When::Always | When::Eventually, _)
                 | Method::Suite { .. }
+                | Method::TestCommands { .. }
+                | Method::Scenario
                 | Method::Progress(..)
                 | Method::Replicas(_)
         )
+    }
+
+    /// Returns whether it gives the system work.
+    pub fn is_load(&self) -> bool {
+        matches!(self.method, Method::Suite { .. } | Method::TestCommands { .. } | Method::Scenario)
     }
 
     fn validate(&self, definition: &Description) -> Result<(), String> {
@@ -255,7 +275,8 @@ impl Rules {
         };
         let workloads = definition.workloads()?;
         let sections = definition.checks.iter().filter(|section| definition.is_in(&section.scenarios));
-        let rules = Rules { workloads, checks: sections.map(check).collect::<Result<_, _>>()? };
+        let has_compose = definition.application().compose.is_some();
+        let rules = Rules { workloads, has_compose, checks: sections.map(check).collect::<Result<_, _>>()? };
 
         for (name, workload) in &rules.workloads {
             rules.validate_workload(name, workload).map_err(|why| format!("[workloads.{name}] {why}"))?;
@@ -308,22 +329,40 @@ impl Rules {
 
     /// Returns the checks of a test with this workload: those of the definition, and the command of the test.
     pub fn checks_of(self, spec: &TestSpec, workload: &str) -> Vec<Check> {
-        let typed = (!spec.command.is_empty()).then(|| Check {
+        let implied = |name: &str, method, command: &[String]| Check {
             environment: Vec::new(),
-            name: "the command succeeds".to_owned(),
+            name: name.to_owned(),
             place: "the command line".to_owned(),
             workload: None,
-            method: Method::Suite { is_typed: true },
-            command: spec.command.clone(),
-            timeout: LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2)),
+            method,
+            command: command.to_vec(),
+            timeout: if spec.steps.is_empty() {
+                LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2))
+            } else {
+                LONG_TIMEOUT
+            },
             within: WITHIN,
-        });
-        let mut checks =
-            Vec::from_iter(self.checks.into_iter().filter(|check| check.applies_to(workload)).chain(typed));
+        };
+        let mut checks = Vec::from_iter(self.checks.into_iter().filter(|check| check.applies_to(workload)));
+        if !spec.command.is_empty() {
+            let method =
+                if spec.steps.is_empty() { Method::Suite { is_typed: true } } else { Method::Scenario };
+            checks.retain(|check| !matches!(check.method, Method::TestCommands { .. }));
+            checks.push(implied(OF_COMMAND, method, &spec.command));
+        }
+        for check in checks.iter_mut().filter(|it| matches!(it.method, Method::TestCommands { .. })) {
+            check.method = Method::TestCommands { seed: spec.seed.unwrap_or_default() };
+        }
+
+        // Simulated containers always have a file for assertions.
+        let is_checked =
+            checks.iter().any(|it| matches!(it.method, Method::Assertions { .. }) || it.name == "assertions");
+        if self.has_compose && spec.on.properties().has_crash_points && !is_checked {
+            checks.push(implied("assertions", Method::Assertions { is_requested: false }, &[]));
+        }
 
         // Without any load, a node has no work to show.
-        let has_load =
-            workload != NONE || checks.iter().any(|check| matches!(check.method, Method::Suite { .. }));
+        let has_load = workload != NONE || checks.iter().any(Check::is_load);
         checks.retain(|check| has_load || !matches!(check.method, Method::Progress(..)));
         checks
     }

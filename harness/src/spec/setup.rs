@@ -2,7 +2,7 @@
 
 use super::faults::RequestedFaults;
 use super::protocol_settings::ProtocolSettings;
-use super::rules::{Method, Rules};
+use super::rules::{Check, Rules};
 use super::{Setting, TestSpec, TxnLength, compose, guarantees, passwords, programs, suggest};
 use crate::backends::Disks;
 use cluster::{Abilities, HarnessError};
@@ -93,8 +93,7 @@ fn own_workload(
     if let Some((name, workload)) = rules.workload(name) {
         return workload.workload(name, settings, rng);
     }
-    let has_suite =
-        rules.checks_of(args, name).iter().any(|check| matches!(check.method, Method::Suite { .. }));
+    let has_suite = rules.checks_of(args, name).iter().any(Check::is_load);
     // `tribunal up` leaves a plan.
     if !has_suite && !args.faults.is_plan() {
         let remedy = "give a command after --, or add [client] or a [[check]] with `suite` to the definition";
@@ -140,6 +139,13 @@ pub fn system(args: &TestSpec) -> Result<SystemSpec, HarnessError> {
 /// Refuses a system whose guarantees are invalid, or that does not suit the command or the target of a test.
 fn check_system(args: &TestSpec, system: &SystemSpec) -> Result<(), HarnessError> {
     match system {
+        SystemSpec::Defined(definition)
+            if definition.checks.iter().any(|it| it.test_commands)
+                && args.command.is_empty()
+                && args.on.engine().is_some() =>
+        {
+            return Err(HarnessError::new("run `test_commands`", "they need --on sim"));
+        }
         SystemSpec::Defined(definition) => {
             guarantees::check(definition)
                 .map_err(|error| HarnessError { doing: format!("test {}", args.system), ..error })?;

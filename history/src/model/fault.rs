@@ -304,7 +304,9 @@ impl Fault {
 
     /// Whether this undoes faults instead of injecting one.
     pub fn is_repair(&self) -> bool {
-        matches!(self, Fault::Start { .. } | Fault::Resume { .. }) || Kind::repaired_by(self).is_some()
+        matches!(self, Fault::Start { .. } | Fault::Resume { .. })
+            || Kind::repaired_by(self).is_some()
+            || self.repaired_alone().is_some()
     }
 }
 

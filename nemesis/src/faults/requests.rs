@@ -4,6 +4,7 @@ use crate::Selector;
 use crate::description::{Draw, Effect, FaultType, Variant};
 use crate::intent::Intent;
 use crate::parameters::{Parameter, Unit};
+use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
 use history::Rng;
 use history::internal::End;
 use std::collections::BTreeSet;
@@ -33,13 +34,16 @@ pub const REQUEST: FaultType = FaultType {
         Variant::new("cut-reply", "the request arrives, and the connection ends within the reply"),
         Variant::new("lose", "the connection is reset before the request arrives"),
         // These need HTTP, and a service need not tolerate a second delivery.
-        Variant::new("status", "an HTTP request is answered with this status, and does not arrive")
+        Variant::new("status", "a request of HTTP or gRPC is answered with this status")
             .with(&CODE)
             .not_in_swarms(),
         Variant::new("twice", "an HTTP request arrives twice").not_in_swarms(),
         Variant::new("list", "nothing; the evidence lists the requests").not_in_swarms(),
     ],
-    parameters: &[LINKS, PORT, METHOD, PATH, COMMAND, WRITES, BYTES, NTH, TIMES, SHARE, SEED, DELAY, CODE],
+    parameters: &[
+        LINKS, PORT, METHOD, PATH, COMMAND, WRITES, BYTES, NTH, TIMES, SHARE, SEED, DELAY, CODE, GRPC,
+        HEADERS, BODY, EXECUTED,
+    ],
     check,
     draw,
     ..FaultType::new(
@@ -85,6 +89,19 @@ const DELAY: Parameter =
         .of(&["delay-reply"]);
 const CODE: Parameter =
     Parameter::new("code", Unit::Count, "the status; by default 503").within(200, 599).of(&["status"]);
+const GRPC: Parameter =
+    Parameter::new("grpc", Unit::Text, "the status for gRPC, such as aborted; by default that for the code")
+        .of(&["status"]);
+const HEADERS: Parameter =
+    Parameter::new("headers", Unit::Text, "its headers, as in Retry-After=2&Server=gateway").of(&["status"]);
+const BODY: Parameter =
+    Parameter::new("body", Unit::Text, "its body, or the message of gRPC").of(&["status"]);
+const EXECUTED: Parameter =
+    Parameter::new("executed", Unit::Flag, "the request arrives, and the status replaces its reply")
+        .of(&["status"]);
+
+/// How many bytes the headers and the body of a status may have. It must fit into one packet.
+const LONGEST_STATUS: usize = 600;
 
 /// The share of requests in thousandths that a later fault of a plan hits. One request would rarely be an important one.
 const USUAL_SHARE: i64 = 200;
@@ -108,7 +125,28 @@ fn check(intent: &Intent) -> Result<(), String> {
     if intent.parameters.text(&PATH).is_some_and(|path| !path.starts_with(['/', '*']) || path.contains('?')) {
         return Err("a path begins with / and has no query, as in path=/orders/*".to_owned());
     }
-    check_links(intent)
+    check_status(intent).and_then(|()| check_links(intent))
+}
+
+fn check_status(intent: &Intent) -> Result<(), String> {
+    let [grpc, headers, body] = [&GRPC, &HEADERS, &BODY].map(|it| intent.parameters.text(it));
+    if let Some(name) = grpc.filter(|name| grpc_code(name).is_none()) {
+        return Err(format!("gRPC has no failure {name:?}; use one of: {GRPC_FAILURES}"));
+    }
+    if headers.is_some_and(|it| http_headers(it).is_none()) {
+        return Err("write headers as in headers=Retry-After=2&Server=gateway, without those of the length and the connection".to_owned());
+    }
+    // gRPC escapes all that is not ASCII.
+    let length: usize = headers
+        .into_iter()
+        .chain(body)
+        .flat_map(str::bytes)
+        .map(|it| if it.is_ascii() { 1 } else { 3 })
+        .sum();
+    match length <= LONGEST_STATUS {
+        true => Ok(()),
+        false => Err(format!("shorten the headers and the body to {LONGEST_STATUS} bytes")),
+    }
 }
 
 /// Takes the given variant, or else the first for a sure fault and one of those for swarms for another. Its nodes are the given ones,

@@ -112,3 +112,32 @@ mod tests {
         }
     }
 }
+
+/// The statuses by which gRPC reports a failure, from the code 1 on.
+pub const GRPC_FAILURES: &str = "cancelled unknown invalid-argument deadline-exceeded not-found already-exists permission-denied \
+    resource-exhausted failed-precondition aborted out-of-range unimplemented internal unavailable data-loss unauthenticated";
+
+/// Returns the code of such a status, from its name or its number.
+pub fn grpc_code(text: &str) -> Option<u8> {
+    let text = history::typed::name(text);
+    GRPC_FAILURES
+        .split(' ')
+        .zip(1..=16_u8)
+        .find(|(name, code)| *name == text || code.to_string() == text)
+        .map(|(_, code)| code)
+}
+
+/// Returns the names and values in a text such as `Retry-After=2&Server=gateway`; `None` unless HTTP allows all of them.
+pub fn http_headers(text: &str) -> Option<Vec<(String, String)>> {
+    const OF_FRAMING: [&str; 5] =
+        ["connection", "content-length", "keep-alive", "transfer-encoding", "upgrade"];
+    let header = |pair: &str| {
+        let (name, value) = pair.split_once('=')?;
+        let is_name =
+            !name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+        let is_allowed =
+            is_name && !OF_FRAMING.contains(&&*name.to_lowercase()) && !value.contains(char::is_control);
+        is_allowed.then(|| (name.to_owned(), value.trim().to_owned()))
+    };
+    text.split('&').map(header).collect()
+}

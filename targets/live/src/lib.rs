@@ -92,5 +92,6 @@ pub type SshCluster = LiveCluster<SshPlatform>;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::faults::first_start::FirstStart;
-    pub use crate::platforms::docker::{SimulatedProject, clean_images};
+    pub use crate::faults::{failure_of, is_repaired_alone};
+    pub use crate::platforms::docker::{SimulatedProject, clean_images, unpack_any};
 }

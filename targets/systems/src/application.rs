@@ -54,6 +54,9 @@ pub struct Application {
     /// The timeouts of the system, as they were written.
     #[doc(hidden)]
     pub timeouts: Vec<String>,
+    /// The image in which the processes run in the simulator.
+    #[doc(hidden)]
+    pub simulated_image: Option<String>,
     /// The roles to which clients connect.
     client_roles: Vec<String>,
     /// The roles on which the probe `leader` runs.
@@ -125,6 +128,7 @@ impl Application {
             client_service: client.service.clone(),
             disk_model: cluster.disk_model,
             timeouts: cluster.timeouts.clone(),
+            simulated_image: definition.image.clone().filter(|_| cluster.simulate_image),
             client_roles: Vec::new(),
             leader_roles: Vec::new(),
             placements: processes.iter().map(placement).collect(),
@@ -187,6 +191,13 @@ impl Application {
             );
         }
 
+        if definition.cluster.simulate_image
+            && (definition.image.is_none() || !definition.cluster.shared.is_empty())
+        {
+            return Err(
+                "`simulate_image` in [cluster] needs image = \"NAME\", and excludes `shared`".to_owned()
+            );
+        }
         if self.balance == Balance::Leader && definition.cluster.leader.is_none() {
             return Err("balance = \"leader\" needs the probe `leader` in [cluster]".to_owned());
         }

@@ -62,6 +62,8 @@ pub struct Task<'t> {
     pub processors: u32,
     /// The places to watch, if the enclosure can.
     pub watch: Option<Watch>,
+    /// The listed requests that the enclosure lets fail; `None` if no fault concerns requests.
+    pub requests: Option<linux::net::internal::Failures>,
     /// The time from which the test continues with another seed, and this seed.
     pub branch: Option<(Time, u64)>,
 }

@@ -2,14 +2,13 @@
 
 use crate::backends::EngineOptions;
 use cluster::HarnessError;
-use linux::virtual_time::containers::{Containers, RESTARTED};
+use linux::virtual_time::containers::{Containers, RESTARTED, TEST_TEMPLATES};
 use live::ComposeFile;
 use live::internal::SimulatedProject;
-use std::collections::BTreeSet;
-use std::fs;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 use systems::Application;
-use systems::supervisor::ASSERTIONS_FOLDER;
 
 /// The variable from which the controller gets the definition that stands for a Compose file.
 pub const DEFINITION: &str = "TRIBUNAL_COMPOSE_DEFINITION";
@@ -43,10 +42,16 @@ pub fn load(
     project: &SimulatedProject,
     has_plain_disks: bool,
 ) -> Result<(Containers, BTreeSet<String>), HarnessError> {
-    const OF_DISKS: &str =
-        "power cuts and faults of disks affect only volumes; a container keeps all that it writes elsewhere";
+    const OF_DISKS: &str = "outside volumes, a power cut loses only the contents of files, and none of those that were renamed or mapped";
     let (containers, mut notes) = project.load(&EngineOptions::default().command).map_err(failed)?;
     notes.extend((!has_plain_disks).then(|| OF_DISKS.to_owned()));
+    let instrumented = containers.machines.values().filter(|it| it.has("/usr/lib/libvoidstar.so"));
+    notes.extend(instrumented.map(|it| {
+        format!(
+            "the assertions of {} go to its /usr/lib/libvoidstar.so and may not be checked; remove that file",
+            it.name
+        )
+    }));
     Ok((containers, notes))
 }
 
@@ -63,11 +68,25 @@ pub fn restarts(containers: &Containers, run: &Path) -> impl Iterator<Item = Str
     })
 }
 
-/// Returns the warning for a run without a check of assertions, if a container has written some.
-pub fn unchecked_assertions(containers: &Containers, run: &Path) -> Option<&'static str> {
-    let folders = containers.machines.values().map(|it| run.join(&it.directory).join(ASSERTIONS_FOLDER));
-    let mut files = folders.flat_map(fs::read_dir).flatten().flatten();
-    files.any(|file| file.metadata().is_ok_and(|it| it.len() > 0)).then_some(
-        "the assertions of the services were not checked; add a [[check]] with `assertions = true` (`tribunal init --compose`)",
-    )
+/// Returns the machines for the nodes of a definition that run in an image.
+pub fn of_image(name: &str, home: Option<&Path>, nodes: u16) -> Result<Containers, HarnessError> {
+    SimulatedProject::of_definition(&EngineOptions::default().command, name, home, nodes)
+        .map_err(|why| HarnessError::new(format!("use the image {name}"), why))
+}
+
+/// Returns the services that have test commands of Antithesis, each with whether it has a port.
+pub fn with_test_commands(application: &Application) -> Result<BTreeMap<String, bool>, HarnessError> {
+    // A test looks up its system many times.
+    static KNOWN: Mutex<BTreeMap<String, BTreeMap<String, bool>>> = Mutex::new(BTreeMap::new());
+    let Some(project) = read(application)? else { return Ok(BTreeMap::new()) };
+    let (key, mut known) = (format!("{project:?}"), KNOWN.lock().unwrap_or_else(PoisonError::into_inner));
+
+    if !known.contains_key(&key) {
+        let testers = load(&project, true)?.0.machines.into_values().filter(|it| it.has(TEST_TEMPLATES));
+        known.insert(
+            key.clone(),
+            testers.map(|it| (it.name, !it.ports.is_empty() || !it.ports_of_image.is_empty())).collect(),
+        );
+    }
+    Ok(known[&key].clone())
 }

@@ -7,6 +7,7 @@ mod setups;
 mod world;
 
 pub use setups::share_setups;
+pub use world::ASSERTION_TIMES;
 
 use crate::backends::nodes::processes::{self, StartedBy};
 use crate::backends::nodes::program;
@@ -69,7 +70,12 @@ impl Backend for Servers {
             text,
             shared: paths::shared(&shared)?,
             services: compose::read(request.system.application())?.map(|it| (it, source)),
-            checks_assertions: request.system.application().has_assertions(),
+            image: request
+                .system
+                .application()
+                .simulated_image
+                .clone()
+                .map(|name| (name, request.nodes + request.spares)),
             has_plain_disks: !request.lossy_disks,
             abilities,
             named_faults,

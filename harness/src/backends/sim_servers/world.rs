@@ -19,6 +19,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use vm::{Notice, OnInterrupt};
 
+/// The file of a run that says when assertions were written.
+pub const ASSERTION_TIMES: &str = "assertion-times.json";
 /// How often the progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// The real time in which an interrupted test must end. Programs that spin can make a virtual second take minutes.
@@ -37,7 +39,8 @@ pub struct Plan {
     pub shared: Vec<PathBuf>,
     /// The services of its Compose file, with the text of the definition.
     pub services: Option<(SimulatedProject, String)>,
-    pub checks_assertions: bool,
+    /// The image in which the processes of the definition run, and the number of its nodes.
+    pub image: Option<(String, u16)>,
     /// Whether no fault needs disks that can lose data.
     pub has_plain_disks: bool,
     pub abilities: Abilities,
@@ -53,7 +56,10 @@ impl Plan {
     ) -> Result<Containers, HarnessError> {
         let Some((project, _)) = &self.services else {
             notify(Notice::Output(&format!("environment: nodes inherit only {variables}")));
-            return Ok(Containers::default());
+            let home = self.home.as_ref().and_then(|it| it.canonicalize().ok());
+            return self.image.as_ref().map_or(Ok(Containers::default()), |(name, nodes)| {
+                compose::of_image(name, home.as_deref(), *nodes)
+            });
         };
 
         notify(Notice::Progress("preparing the images"));
@@ -133,19 +139,14 @@ impl Enclosure for Plan {
             control_port: SimulatedPlatform::CONTROL_PORT,
             processors: task.processors,
             watch: task.watch,
+            requests: task.requests,
             containers,
             has_plain_disks: self.has_plain_disks,
             setups: setups::inherited().or_else(|| task.is_one_of_many.then(setups::own)?),
         };
         let command =
             [PROGRAM.to_owned()].into_iter().chain((task.arguments)(system)).map(OsString::from).collect();
-        Ok(Box::new(Loaded {
-            layout,
-            command,
-            seed: task.seed,
-            checks_assertions: self.checks_assertions,
-            survey: Cell::default(),
-        }))
+        Ok(Box::new(Loaded { layout, command, seed: task.seed, survey: Cell::default() }))
     }
 }
 
@@ -154,7 +155,6 @@ struct Loaded {
     layout: Layout,
     command: Vec<OsString>,
     seed: u64,
-    checks_assertions: bool,
     survey: Cell<Survey>,
 }
 
@@ -209,8 +209,11 @@ impl Guest for Loaded {
         world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
         compose::restarts(&self.layout.containers, &self.layout.run)
             .for_each(|it| notify(Notice::Warning(&it)));
-        let unchecked = compose::unchecked_assertions(&self.layout.containers, &self.layout.run);
-        unchecked.iter().filter(|_| !self.checks_assertions).for_each(|it| notify(Notice::Warning(it)));
+        let times = world.assertion_times();
+        if !times.is_empty() {
+            std::fs::write(self.layout.run.join(ASSERTION_TIMES), serde_json::json!(times).to_string())
+                .map_err(|why| failed(format!("{ASSERTION_TIMES}: {why}")))?;
+        }
         if let Some(why) = world.without_layer() {
             notify(Notice::Warning(&format!(
                 "some files of this machine are read-only for the nodes, because overlayfs cannot cover them ({why}); \

@@ -1,15 +1,17 @@
 //! Reads the assertions that processes have written with the libraries of Antithesis.
 
-use super::finding::anomaly;
+use super::finding::{AFTERMATH, anomaly, faults_between};
+use crate::backends::sim_servers::ASSERTION_TIMES;
 use crate::store::files;
 use checkers::Report;
-use history::NodeId;
+use history::{History, NodeId, Phase, Time};
+use linux::virtual_time::internal::AssertionTimes;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use systems::supervisor::ASSERTIONS_FOLDER;
+use systems::supervisor::{ASSERTIONS_FOLDER, assertions::OF_CLIENTS};
 
 #[derive(Deserialize)]
 struct Line {
@@ -46,40 +48,74 @@ impl Assertion {
         self.hit && (self.condition || self.assert_type != "sometimes") || !self.must_hit
     }
 
-    fn explanation(&self, node: &str) -> String {
+    fn explanation(&self, node: &str, time: Option<Time>) -> String {
+        let time = time.map(|time| format!(" at {time}")).unwrap_or_default();
         let place = self.location["file"]
             .as_str()
             .map(|file| format!(" in {file}, line {},", self.location["begin_line"]));
         let details: String = self.details.to_string().chars().take(1_000).collect();
-        format!("The assertion{} has failed on {node}. Details: {details}", place.unwrap_or_default())
+        format!("The assertion{} has failed on {node}{time}. Details: {details}", place.unwrap_or_default())
     }
 }
 
 /// Checks the assertions of all `nodes` of the run in this directory. Each that has failed is an anomaly with its message as name.
 ///
 /// # Errors
-/// If a file cannot be read, or there is no assertion.
-pub fn check(name: &str, run: &Path, nodes: u16) -> Result<Report, String> {
+/// If a file cannot be read, or there is no assertion although the check `is_requested`.
+pub fn check(
+    name: &str,
+    run: &Path,
+    nodes: u16,
+    history: &History,
+    is_requested: bool,
+) -> Result<Report, String> {
+    let times = files::optional(files::read(run, ASSERTION_TIMES))
+        .and_then(|it| serde_json::from_slice::<AssertionTimes>(&it).ok());
+    let time_of = |file: &Path, offset| {
+        let (_, since) = times.as_ref()?.get(file)?.range(..=offset).next_back()?;
+        Some(Time(history.began(Phase::Main)?.0.saturating_add_signed(*since)))
+    };
+
     // By message: whether the assertion has held, or need not have been reached.
-    let (mut failed, mut is_met, mut evaluated) = (BTreeMap::new(), BTreeMap::<String, bool>::new(), 0);
+    let (mut failed, mut is_met, mut evaluated) = (Vec::new(), BTreeMap::<String, bool>::new(), 0);
     for (node, folder) in folders(run, nodes) {
-        let read = for_each(run, &folder, |assertion| {
+        let read = for_each(run, &folder, |assertion, file, offset| {
             evaluated += usize::from(assertion.hit);
             *is_met.entry(assertion.message.clone()).or_default() |= assertion.is_met();
             if assertion.has_failed() {
-                failed.entry(assertion.message.clone()).or_insert_with(|| assertion.explanation(&node));
+                let is_of_client =
+                    file.file_name().is_some_and(|name| name.to_string_lossy().starts_with(OF_CLIENTS));
+                let time = time_of(file, offset);
+                failed.push((
+                    time,
+                    assertion.message.clone(),
+                    assertion.explanation(if is_of_client { "a client" } else { &node }, time),
+                ));
             }
         });
         read.map_err(|error| format!("cannot read {}: {error}", run.join(folder).display()))?;
     }
-    if evaluated == 0 {
+    if is_met.is_empty() && !is_requested {
+        return Ok(Report::valid(name, "the services have written none"));
+    }
+    if evaluated == 0 && is_requested {
         return Err("no process has evaluated an assertion of a library of Antithesis".to_owned());
     }
+
+    // Of each assertion, only the first failure is shown.
+    let mut shown = std::collections::BTreeSet::new();
+    failed.sort();
+    failed.retain(|(_, message, _)| shown.insert(message.clone()));
+    let faults = |time: Time| faults_between(history, Time::ZERO + time.since(Time::ZERO + AFTERMATH), time);
+
     let unmet: Vec<String> =
         is_met.iter().filter(|(_, is_met)| !**is_met).map(|(message, _)| format!("{message:?}")).collect();
     let unmet = if unmet.is_empty() { String::new() } else { format!("; never held: {}", unmet.join(", ")) };
     let summary = format!("{} of {} assertions failed{unmet}", failed.len(), is_met.len());
-    let anomalies: Vec<_> = failed.into_iter().map(|(message, story)| anomaly(&message, story, [])).collect();
+    let anomalies: Vec<_> = failed
+        .into_iter()
+        .map(|(time, message, story)| anomaly(&message, story, time.into_iter().flat_map(faults)))
+        .collect();
     Ok(if anomalies.is_empty() {
         Report::valid(name, summary)
     } else {
@@ -92,9 +128,20 @@ pub fn held(run: &Path, nodes: u16) -> BTreeMap<String, bool> {
     let mut held = BTreeMap::<String, bool>::new();
     for (_, folder) in folders(run, nodes) {
         let _missing =
-            for_each(run, &folder, |it| *held.entry(it.message.clone()).or_default() |= it.is_met());
+            for_each(run, &folder, |it, _, _| *held.entry(it.message.clone()).or_default() |= it.is_met());
     }
     held
+}
+
+/// Returns whether a process in one of these directories has reported that the system is ready for tests.
+pub fn is_set_up(run: &Path, directories: &[PathBuf]) -> bool {
+    let names = directories.iter().flat_map(|it| files::list(run, it.join(ASSERTIONS_FOLDER))).flatten();
+    let mut lines = names
+        .flat_map(|name| files::open_large(run, name))
+        .flat_map(|file| files::lines(file).map_while(Result::ok));
+    lines.any(|line| {
+        serde_json::from_slice::<Value>(&line).is_ok_and(|it| it["antithesis_setup"]["status"] == "complete")
+    })
 }
 
 /// Returns the folders with assertions, from the run directory: that of each node, and of each simulated service that is none.
@@ -109,13 +156,17 @@ fn folders(run: &Path, nodes: u16) -> Vec<(String, PathBuf)> {
     NodeId::all(nodes).into_iter().map(of_node).chain(services).collect()
 }
 
-/// Passes on the assertions in all files of a node. Other lines are events of other kinds, or were cut off by a kill.
-fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion)) -> io::Result<()> {
-    for name in files::list(run, folder)? {
-        for line in files::lines(files::open_large(run, name)?) {
-            if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&line?) {
-                visit(antithesis_assert);
+/// Passes on the assertions in all files of a node, each with its file and offset. Other lines are events of other kinds, or were cut off by a kill.
+fn for_each(run: &Path, folder: &Path, mut visit: impl FnMut(Assertion, &Path, u64)) -> io::Result<()> {
+    // A node that has never started has no folder.
+    for name in if run.join(folder).exists() { files::list(run, folder)? } else { Vec::new() } {
+        let mut offset = 0;
+        for line in files::lines(files::open_large(run, &name)?) {
+            let line = line?;
+            if let Ok(Line { antithesis_assert }) = serde_json::from_slice(&line) {
+                visit(antithesis_assert, &name, offset);
             }
+            offset += line.len() as u64 + u64::from(!line.ends_with(b"\n"));
         }
     }
     Ok(())
@@ -139,7 +190,7 @@ mod tests {
         let lines: String = assertions.iter().map(line).collect();
         fs::write(folder.join("1.jsonl"), format!("{{\"antithesis_sdk\":{{}}}}\n{lines}{{\"antithesis_ass"))
             .unwrap();
-        check("assertions", run.path(), 1)
+        check("assertions", run.path(), 1, &History::new(), true)
     }
 
     #[test]

@@ -13,12 +13,20 @@ const MAX_CHARACTERS: usize = 1_000;
 /// The largest number of operations that one line names.
 const MAX_OPERATIONS: usize = 100;
 /// How long after an operation faults are shown with it.
-const AFTERMATH: std::time::Duration = std::time::Duration::from_secs(5);
+pub const AFTERMATH: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Creates an anomaly of a rule of the user.
 pub fn anomaly(name: &str, story: String, events: impl IntoIterator<Item = usize>) -> Anomaly {
     let events = Vec::from_iter(BTreeSet::from_iter(events));
     Anomaly { name: name.to_owned(), key: None, story, events, circles: Vec::new() }
+}
+
+/// Returns the events of the faults that were in force between two times.
+pub fn faults_between(history: &History, begin: Time, end: Time) -> Vec<usize> {
+    faults_during(
+        history,
+        &[[begin, end].map(|time| history.entries().partition_point(|entry| entry.time < time)).into()],
+    )
 }
 
 /// Returns the report of a check with this output. `period` is when its command ran, if the system was running.
@@ -27,11 +35,9 @@ pub fn report(check: &Check, output: &str, period: Option<(Time, Time)>, history
     let lines: Vec<String> =
         all.iter().take(MAX_LINES).map(|line| line.chars().take(MAX_CHARACTERS).collect()).collect();
     let when = period.map_or_else(|| "The check".to_owned(), |(_, end)| format!("At {end} the check"));
-    if let (Method::Suite { .. }, Some((begin, end))) = (&check.method, period) {
-        let [first, last] =
-            [begin, end].map(|time| history.entries().partition_point(|entry| entry.time < time));
+    if let Some((begin, end)) = period.filter(|_| check.is_load()) {
         let story = format!("The command ran from {begin} to {end}, and ended with {}", lines.join("\n"));
-        let found = anomaly(&check.name, story, faults_during(history, &[(first, last)]));
+        let found = anomaly(&check.name, story, faults_between(history, begin, end));
         return Report::invalid(&check.name, format!("failed at {end}"), vec![found]);
     }
     let expected = if let Method::Output(_, expected) = &check.method { expected.trim() } else { "" };

@@ -9,6 +9,7 @@ use super::look::{Look, is_usual, look};
 use super::progress::ProgressChecks;
 use super::replicas::ReplicaCheck;
 use super::suite::{self, Pass};
+use super::test_commands::TestCommands;
 use super::{failed_start, finding, operations, undecided};
 use crate::check::fault_results::fault_attempts;
 use crate::spec::rules::{Check, Method, When, client_variables};
@@ -40,6 +41,9 @@ pub struct LiveChecks {
     abort: Arc<AtomicBool>,
     jobs: Arc<AtomicUsize>,
     replicas: Vec<ReplicaCheck>,
+    test_commands: Option<TestCommands>,
+    /// Whether all trials are over.
+    has_begun: Arc<AtomicBool>,
     /// The checks that the main loop runs itself.
     pub progress: ProgressChecks,
 }
@@ -79,6 +83,7 @@ struct Watch {
     clock: (Instant, Time),
     abort: Arc<AtomicBool>,
     violated: Arc<AtomicBool>,
+    has_begun: Arc<AtomicBool>,
     jobs: Arc<AtomicUsize>,
     /// Counts its runs if it is a suite, which gives the nodes work.
     runs: Option<Arc<SuiteRuns>>,
@@ -101,6 +106,12 @@ impl LiveChecks {
         all.progress = ProgressChecks::new(checks, &directory);
         failed_start::await_exits(definition);
         failed_start::check(definition, cluster, &directory)?;
+
+        // Other checks may need what the first command creates.
+        let start = |check| {
+            TestCommands::start(check, (definition, &directory), cluster.now(), (violated, stop)).transpose()
+        };
+        all.test_commands = checks.iter().find_map(start).transpose()?;
 
         let is_of_helper = |(_, ip): &(_, IpAddr)| ip.is_loopback() || ip.is_multicast();
         let is_relayed = definition.has_containers() && cluster.addresses().iter().any(is_of_helper);
@@ -125,6 +136,7 @@ impl LiveChecks {
                 clock: (Instant::now(), cluster.now()),
                 abort: Arc::clone(&all.abort),
                 violated: Arc::clone(violated),
+                has_begun: Arc::clone(&all.has_begun),
                 jobs: all.jobs(),
                 runs: matches!(check.method, Method::Suite { .. }).then(|| all.progress.add_suite()),
             };
@@ -133,9 +145,19 @@ impl LiveChecks {
             all.running.push(Running { check: check.clone(), repaired: Some(repaired), results });
         }
 
-        for running in &all.running {
-            let (Check { name, place, .. }, trial) = (&running.check, all.receive(running, stop));
-            failed_start::check(definition, cluster, &directory)?;
+        all.await_trials(|| failed_start::check(definition, cluster, &directory), stop)?;
+        all.has_begun.store(true, Ordering::Relaxed);
+        Ok(all)
+    }
+
+    fn await_trials(
+        &self,
+        check_nodes: impl Fn() -> Result<(), HarnessError>,
+        stop: &AtomicBool,
+    ) -> Result<(), HarnessError> {
+        for running in &self.running {
+            let (Check { name, place, .. }, trial) = (&running.check, self.receive(running, stop));
+            check_nodes()?;
             let why = match trial {
                 Looks { error: Some(_), .. } if stop.load(Ordering::Relaxed) => {
                     return Err(HarnessError::new("begin the test", "it was interrupted"));
@@ -149,7 +171,7 @@ impl LiveChecks {
                           (docs/reference/checks.md).";
             return Err(HarnessError::new(format!("use the check {name:?} in {place}"), why).advise(advice));
         }
-        Ok(all)
+        Ok(())
     }
 
     /// Waits for the next result of a check. When `stop` becomes true, its command is ended.
@@ -176,7 +198,10 @@ impl LiveChecks {
 
     /// Returns whether there are no such checks.
     pub fn is_empty(&self) -> bool {
-        self.running.is_empty() && self.replicas.is_empty() && self.progress.is_empty()
+        self.running.is_empty()
+            && self.test_commands.is_none()
+            && self.replicas.is_empty()
+            && self.progress.is_empty()
     }
 
     /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults were repaired.
@@ -187,6 +212,7 @@ impl LiveChecks {
         cluster: &dyn Cluster,
         stop: &AtomicBool,
     ) -> Vec<Report> {
+        let of_commands = self.test_commands.take().map(|it| it.finish(history, obstacle, stop));
         let is_needed = self.running.iter().any(|running| {
             ["history", "faults"].iter().any(|it| running.check.command.concat().contains(it))
         });
@@ -203,7 +229,7 @@ impl LiveChecks {
             looks.report(&running.check, history, cluster)
         };
         let of_replicas = self.replicas.iter().map(|check| check.finish(history, obstacle, cluster, stop));
-        let reports = Vec::from_iter(self.running.iter().map(report).chain(of_replicas));
+        let reports = Vec::from_iter(self.running.iter().map(report).chain(of_replicas).chain(of_commands));
         [reports, std::mem::take(&mut self.progress).finish(history, &cluster.serving())].concat()
     }
 }
@@ -243,6 +269,7 @@ impl Looks {
             (None, Method::Output(When::Eventually, _), None) => {
                 Report::valid(&check.name, "holds after the repairs")
             }
+            (None, Method::Scenario, None) => Report::valid(&check.name, "holds in its one run"),
             (None, Method::Suite { .. }, None) => of_passes(check, &passes, history, cluster),
             (None, _, None) => {
                 let blind = if blind == 0 { String::new() } else { format!("; {blind} more could not look") };
@@ -285,6 +312,9 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
 
 impl Watch {
     fn run(self, repaired: &Receiver<PathBuf>, report: &Sender<Looks>) {
+        if self.check.method == Method::Scenario {
+            return self.run_once(report);
+        }
         let is_suite = matches!(self.check.method, Method::Suite { .. });
         let is_eventual = matches!(self.check.method, Method::Output(When::Eventually, _));
         let mut trial = Looks::default();
@@ -331,6 +361,19 @@ impl Watch {
         if let Some(why) = outputs.and_then(|((output, _), (first, _))| is_usual(output, &first)) {
             (looks.violation, looks.error) = (None, Some(why));
         }
+        let _ended = report.send(looks);
+    }
+
+    /// Runs the command when the faults of the first moment are in force, and ends the main phase soon after it.
+    fn run_once(self, report: &Sender<Looks>) {
+        let (mut looks, _ended) = (Looks::default(), report.send(Looks::default()));
+        while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
+            sleep(PAUSE);
+        }
+        sleep(PAUSE);
+
+        self.look(&mut looks, None);
+        self.violated.store(true, Ordering::Relaxed);
         let _ended = report.send(looks);
     }
 

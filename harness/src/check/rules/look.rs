@@ -117,7 +117,7 @@ fn of_suite(finished: Finished) -> Look {
 }
 
 /// Returns the last lines of a stream. Of a line that was written over, such as a progress bar, only its last state counts.
-fn last_lines(stream: &str) -> Vec<&str> {
+pub fn last_lines(stream: &str) -> Vec<&str> {
     let mut lines: Vec<&str> =
         stream.lines().filter_map(|line| line.rsplit('\r').find(|state| !state.trim().is_empty())).collect();
     lines.split_off(lines.len().saturating_sub(SUITE_LINES))
@@ -140,11 +140,17 @@ fn compare(output: &str, expected: &str) -> Look {
 pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> Result<Command, String> {
     let mut command = match check.method {
         // Words of the command line are no templates: `{{.Name}}` and `${#list}` are meant for the suite.
-        Method::Suite { is_typed: true } => command::prepare(&check.command, Path::new("."))?,
+        Method::Suite { is_typed: true } | Method::Scenario => {
+            command::prepare(&check.command, Path::new("."))?
+        }
         _ => command::prepare(&variables.render_check(&check.command, history)?, &variables.home)?,
     };
     command.envs(environment(variables).into_iter().filter(|_| check.is_live()));
     command.envs(check.environment.iter().cloned());
+    if check.is_load() {
+        let variable = systems::supervisor::assertions::of_client(&variables.dir);
+        command.envs(variable.map_err(|why| format!("cannot create a file for its assertions: {why}"))?);
+    }
     Ok(command)
 }
 

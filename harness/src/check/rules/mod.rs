@@ -15,6 +15,7 @@ mod operations;
 pub mod progress;
 mod replicas;
 mod suite;
+mod test_commands;
 
 pub use assertions::held as assertions_held;
 pub use look::environment;
@@ -94,14 +95,18 @@ pub fn conclude(
 
     let report = |(check, stored): (&Check, Report)| match &check.method {
         _ if check.is_live() => Ok(stored),
-        Method::Progress(..) | Method::Replicas(_) => Ok(stored),
+        Method::Progress(..) | Method::Replicas(_) | Method::TestCommands { .. } | Method::Scenario => {
+            Ok(stored)
+        }
         // The data of a valid run is deleted after its checks.
         _ if stored.verdict == Verdict::Valid && look::empty_data(check, &variables).is_some() => Ok(stored),
         Method::Log(pattern) => {
             let logs = extra_input::read_logs(&run.path, budget.bytes).map_err(|error| error.to_string())?;
             Ok(renamed(LogPattern::new(pattern, logs)?.check(history, budget), &check.name))
         }
-        Method::Assertions => assertions::check(&check.name, &run.path, definition.nodes),
+        Method::Assertions { is_requested } => {
+            assertions::check(&check.name, &run.path, definition.nodes, history, *is_requested)
+        }
         Method::Model { operations, ignore, partition_by } => {
             let part = model::Selection { operations, ignore, partition_by: partition_by.as_deref() };
             Ok(renamed(model::check(check, &variables, &part, history, budget)?, &check.name))

@@ -181,7 +181,13 @@ pub enum Command {
     /// Start a system, print its addresses, and keep it running for `tribunal fault` until Ctrl-C
     Up(Box<TestArgs>),
     /// Run a test once for each request that it causes between services and each way in which that can fail
-    Steps(Box<TestArgs>),
+    Steps {
+        #[command(flatten)]
+        args: Box<TestArgs>,
+        /// After each failure that does no harm, also fail each later request (needs --on sim)
+        #[arg(long, help_heading = "Steps")]
+        pairs: bool,
+    },
     /// Inject faults into the cluster of `tribunal up`, or repair them
     Fault {
         #[command(flatten)]
@@ -219,7 +225,7 @@ impl Command {
     /// Returns whether standard output is reserved for lines of JSON.
     pub fn wants_json(&self) -> bool {
         match self {
-            Command::Test(args) | Command::Up(args) | Command::Steps(args) => args.output.json,
+            Command::Test(args) | Command::Up(args) | Command::Steps { args, .. } => args.output.json,
             Command::List { output, .. }
             | Command::Doctor { output, .. }
             | Command::Replay { output, .. }

@@ -127,7 +127,7 @@ Runs with an anomaly are grouped and, in the simulator, shrunk. The exit code is
 that Ctrl-C or SIGTERM ended early counts as unknown.")]
 #[command(arg = trust().help("With --resume: use the definitions, programs, images and hosts that a downloaded or copied sweep names, without a question"))]
 pub struct SweepArgs {
-    /// Systems under test [default: with --bug, a protocol that can have the bug]
+    /// Systems under test: names, definitions, or `--compose FILE` [default: with --bug, a protocol that can have the bug]
     #[arg(required_unless_present_any = ["suite", "resume", "bug"], value_name = "SYSTEM")]
     pub systems: Vec<String>,
     /// Seeds: a number of them, or a range such as 1001-2000

@@ -58,6 +58,7 @@ impl TestArgs {
             delay_threads,
             processors,
             strikes,
+            steps,
             allow_missing,
             plan,
             operations,
@@ -98,7 +99,7 @@ impl TestArgs {
             system, bug, nodes, workload, expect, keys, key_dist, ops_per_key, txn_length, lease, concurrency, rate, timeout,
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
             time_budget, store, keep_data, command, late_answers, disk_model, processors, first_start, chosen_defaults,
-            strikes, survey: None,
+            strikes, steps, survey: None,
         };
         spec
     }

@@ -118,6 +118,15 @@ pub struct TestArgs {
         hide_short_help = true
     )]
     pub strikes: Vec<String>,
+    /// Run the command once, and let these of its requests fail, such as 7:request:lose; `tribunal steps` prints such commands
+    #[arg(
+        long = "step",
+        value_name = "LIST",
+        value_delimiter = ',',
+        help_heading = "Faults",
+        hide_short_help = true
+    )]
+    pub steps: Vec<String>,
     /// Continue without requested faults that the target cannot inject; the report lists them
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub allow_missing: bool,
@@ -267,10 +276,11 @@ pub fn for_up(up: clap::Command) -> clap::Command {
         .mut_arg("json", |option| option)
 }
 
-/// Turns the options of `test` into those of `steps`, which runs `up` many times.
+/// Turns the options of `test` into those of `steps`, which runs one command many times.
 pub fn for_steps(steps: clap::Command) -> clap::Command {
     let ways = "Ways in which each request fails [default: request:lose,request:lose-reply,request:status]";
     for_up(steps)
+        .mut_arg("seed", |option| option.hide(false))
         .mut_arg("nemesis", |option| option.hide(false).help(ways).long_help(None::<&str>))
         .mut_arg("command", |option| option.required(true).help("Scenario or test to run where clients run"))
 }

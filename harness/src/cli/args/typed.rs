@@ -159,12 +159,20 @@ fn number(text: &str) -> String {
     typed::whole_number(text).map_or_else(|| text.to_owned(), |number| number.to_string())
 }
 
-/// Returns a fault in normal form. The name of a place is spelt as its program spells it.
+/// Returns a fault in normal form. Places, paths and the texts of a status keep their spelling.
 fn fault(text: &str) -> String {
     let place = text.split_once('@').and_then(|(_, trigger)| trigger.split_once(':'));
     let place = place.filter(|(kind, _)| history::internal::PLACES_IN_CODE.contains(&&*typed::name(kind)));
     let name = place.map_or("", |(_, name)| name);
-    names(&text[..text.len() - name.len()]) + name
+    let word = |word: &str| match word.split_once('=') {
+        Some((key, value))
+            if ["path", "headers", "body", "command", "file"].contains(&&*typed::name(key)) =>
+        {
+            format!("{}={value}", typed::name(key))
+        }
+        _ => names(word),
+    };
+    text[..text.len() - name.len()].split_inclusive([':', '@']).map(word).collect::<String>() + name
 }
 
 /// Returns a name in normal form, or each name in a list such as `Kill:Primaries, pause@new_leader`.
@@ -217,6 +225,10 @@ mod tests {
             ("search --compose a.yaml -- pytest -w A", "search a.yaml -- -- pytest -w A"),
             ("sweep --compose a.yaml --compose=b.yaml", "sweep a.yaml:b.yaml"),
             ("test --compose a.yaml -q --compose=b.yaml", "test a.yaml:b.yaml -q"),
+            (
+                "test a --nemesis Request:Path=/shop.Pay/Get_All:Lose",
+                "test a --nemesis request:path=/shop.Pay/Get_All:lose",
+            ),
             ("list Systems", "list systems"),
         ] {
             assert_eq!(normal(typed), exact);

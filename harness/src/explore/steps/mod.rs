@@ -1,34 +1,28 @@
 //! One fault at each step: runs a command without faults to learn its requests, and then once for each request and way of failing.
 //!
-//! Each run is `tribunal up` with a cluster of its own, so no fault leaves anything behind for the next, and each has a command
+//! Each run has a cluster of its own, so no fault leaves anything behind for the next, and each has a command
 //! that repeats it.
 
 mod requests;
+mod runs;
 
 pub use requests::{LeftOut, Step};
+pub use runs::Runner;
 
-use super::sweep::child::run_until_stopped;
-use crate::backends::nodes::program;
-use crate::spec::command::quote_for_shell;
-use crate::store::evidence;
 use cluster::{HarnessError, Roles};
+use runs::Ended;
 use serde::Serialize;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 /// The default ways in which a request fails.
 pub const WAYS: &str = "request:lose,request:lose-reply,request:status";
-/// The file in a run directory with what the command has printed.
-const OUTPUT_FILE: &str = "command.log";
 
 /// The runs of one command.
 pub struct Steps<'s> {
-    /// The arguments of `tribunal up`, without the command.
-    pub options: Vec<String>,
-    pub command: Vec<String>,
+    pub runner: Runner,
     pub roles: Roles,
     pub stop: &'s AtomicBool,
 }
@@ -45,6 +39,9 @@ pub struct Row {
     /// The run directory, unless all held.
     pub run: Option<PathBuf>,
     pub reproduce: String,
+    /// In the simulator, the requests that have followed the failure, and those of them that are left out.
+    #[serde(skip)]
+    pub later: (Vec<Step>, Vec<LeftOut>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -58,28 +55,16 @@ pub enum Finding {
     Skipped(String),
 }
 
-/// A run that has ended.
-struct Ended {
-    finding: Finding,
-    run: PathBuf,
-    /// The facts about the requests that its fault has hit, and about those that it has left alone.
-    hits: Vec<Value>,
-    spared: Vec<Value>,
-}
-
 impl Steps<'_> {
     /// Runs the command without faults, and returns its requests between nodes: those to try, and those that are left out.
     ///
     /// # Errors
     /// If it does not pass, or causes no such request.
     pub fn learn(&self) -> Result<(Vec<Step>, Vec<LeftOut>), HarnessError> {
-        let Ended { finding, run, hits, .. } = self.run("request:list")?;
-        let (steps, mut left_out) = requests::steps(&hits, &self.roles);
-        let all: u64 =
-            evidence::read_repairs(&run, "repaired").iter().filter_map(|it| it["count"].as_u64()).sum();
-        left_out.extend(LeftOut::unlisted(hits.len(), all as usize));
+        let ended = self.runner.run(&self.runner.fault(&[]), self.stop)?;
+        let ((steps, left_out), Ended { finding, run, .. }) = (self.after(&ended, 0), ended);
         let failed = |why: String| {
-            let advice = format!("Its output is in {}.", run.join(OUTPUT_FILE).display());
+            let advice = format!("Its output is in {}.", run.join(runs::OUTPUT_FILE).display());
             HarnessError::new("list the requests of the command", why).advise(advice)
         };
 
@@ -98,74 +83,58 @@ impl Steps<'_> {
         }
     }
 
-    /// Runs the command with one request failing in one way, such as `request:lose`.
+    /// Returns the steps among the listed requests after the one with this number.
+    fn after(&self, ended: &Ended, number: u32) -> (Vec<Step>, Vec<LeftOut>) {
+        let later = Vec::from_iter(
+            ended.listed.iter().filter(|it| it["number"].as_u64() > Some(number.into())).cloned(),
+        );
+        let (mut steps, mut left_out) = requests::steps(&later, &self.roles);
+        left_out.extend(LeftOut::unlisted(ended.listed.len() + ended.hits.len(), ended.count));
+
+        // Exact runs need no words to select a request.
+        steps.iter_mut().filter(|_| self.runner.is_exact()).for_each(|step| step.nth = step.number as usize);
+        (steps, left_out)
+    }
+
+    /// Runs the command with these requests failing, each in its way, such as `request:lose`. The row is about the last one.
     ///
     /// # Errors
     /// If the cluster cannot be started, or the search is stopped.
-    pub fn try_out(&self, step: &Step, way: &str) -> Result<Row, HarnessError> {
-        let fault = format!("{way}:{}", step.selection);
-        let Ended { finding, run, hits, spared } = self.run(&fault)?;
+    pub fn try_out(
+        &self,
+        earlier: Option<(&Step, &str)>,
+        step: &Step,
+        way: &str,
+    ) -> Result<Row, HarnessError> {
+        let fault = self.runner.fault(&Vec::from_iter(earlier.into_iter().chain([(step, way)])));
+        let ended = self.runner.run(&fault, self.stop)?;
+        let (later, Ended { finding, run, mut hits, spared, listed, .. }) =
+            (self.after(&ended, step.number), ended);
+        hits.retain(|hit| !self.runner.is_exact() || step.is_hit_by(hit));
 
-        let result = finding_of_step(step, finding, &hits, &spared);
+        let is_unanswered =
+            hits.is_empty() && spared.is_empty() && listed.iter().any(|it| step.is_hit_by(it));
+        let result = match finding {
+            Finding::Holds if is_unanswered && !way.contains("twice") => {
+                Finding::Skipped("it gets no reply while the command runs".to_owned())
+            }
+            finding => finding_of_step(step, finding, &hits, &spared),
+        };
         let run = Some(run).filter(|run| !result.is_harmless() || fs::remove_dir_all(run).is_err());
-        let reproduce = format!("tribunal {}", quote_for_shell(&self.words("tribunal", &fault)));
+
+        let short = |way: &str| way.trim_start_matches("request:").to_owned();
+        let request =
+            earlier.map(|(first, way)| format!("{}, {}; then ", first.name, short(way))).unwrap_or_default()
+                + &step.name;
         Ok(Row {
-            request: step.name.clone(),
-            way: way.trim_start_matches("request:").to_owned(),
+            request,
+            way: short(way),
+            reproduce: self.runner.command(&fault),
             fault,
             result,
             run,
-            reproduce,
+            later,
         })
-    }
-
-    /// Returns the arguments of a run with this fault. `program` is how the command in it calls Tribunal.
-    fn words(&self, program: &str, fault: &str) -> Vec<String> {
-        let between = ["--", program, "fault", fault, "--"].map(str::to_owned);
-        [&["up".to_owned()][..], &self.options, &between, &self.command].concat()
-    }
-
-    fn run(&self, fault: &str) -> Result<Ended, HarnessError> {
-        let (program, failed) = (program::find()?, |why: String| {
-            HarnessError::new(format!("run the command under {fault}"), why)
-        });
-        let mut words = self.words(&program.to_string_lossy(), fault);
-        words.insert(1, "--json".to_owned());
-
-        let mut command = Command::new(&program);
-        let output = run_until_stopped(command.args(words).env_remove("GITHUB_ACTIONS"), self.stop);
-        let output = output.map_err(|error| failed(error.to_string()))?;
-        if self.stop.load(Ordering::Relaxed) {
-            return Err(failed("it was interrupted".to_owned()));
-        }
-
-        // The command prints to the same stream, but the lines of `up` come last.
-        let printed = String::from_utf8_lossy(&output.stdout);
-        let last = |key: &str| {
-            let objects = printed
-                .lines()
-                .rev()
-                .filter_map(|line| serde_json::from_str::<Value>(&line[line.find('{')?..]).ok());
-            objects.into_iter().find(|line| line.get(key).is_some())
-        };
-        let Some(result) = last("analysis") else {
-            let errors = String::from_utf8_lossy(&output.stderr);
-            return Err(failed(errors.rsplit("tribunal: ").next().unwrap_or_default().trim().to_owned()));
-        };
-
-        let run = PathBuf::from(
-            result["run"].as_str().ok_or_else(|| failed("it has no run directory".to_owned()))?,
-        );
-        let _only_for_reading =
-            fs::write(run.join(OUTPUT_FILE), [&output.stdout[..], &output.stderr].concat());
-        let [hits, spared] = ["hit", "spared"].map(|fact| evidence::read_repairs(&run, fact));
-
-        // `tribunal fault` exits with 2 after a command that has passed, unless its fault was installed.
-        let is_installed = hits.iter().any(|hit| hit["doubt"].is_null());
-        let has_passed = last("command").and_then(|line| {
-            Some(line["command"]["passed"].as_bool()? || !is_installed && line["command"]["code"] == 2)
-        });
-        Ok(Ended { finding: finding(&result, has_passed), hits, spared, run })
     }
 }
 
@@ -197,26 +166,6 @@ fn finding_of_step(step: &Step, of_run: Finding, hits: &[Value], spared: &[Value
             Finding::Unknown(format!("the fault is doubtful: {}", text(&hit["doubt"])))
         }
         (of_run, Some(_), None) => of_run,
-    }
-}
-
-/// Returns what a run has found. `has_passed` is the result of its command, if that has ended by itself.
-fn finding(result: &Value, has_passed: Option<bool>) -> Finding {
-    let reports = result["analysis"]["reports"].as_array().into_iter().flatten();
-    let with = |verdict: &'static str| reports.clone().filter(move |report| report["verdict"] == verdict);
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-
-    let failure = (has_passed == Some(false)).then(|| "the command fails".to_owned());
-    let broken = Vec::from_iter(with("invalid").map(|report| text(&report["checker"])).chain(failure));
-    let doubt = with("unknown")
-        .next()
-        .map(|report| format!("{}: {}", text(&report["checker"]), text(&report["summary"])));
-
-    match (broken.is_empty(), result["error"].as_str().map(str::to_owned).or(doubt), has_passed) {
-        (false, ..) => Finding::Breaks(broken),
-        (true, Some(why), _) => Finding::Unknown(why),
-        (true, None, None) => Finding::Unknown("the command was cut off".to_owned()),
-        (true, None, Some(_)) => Finding::Holds,
     }
 }
 

@@ -26,6 +26,10 @@ pub struct Step {
     /// The words of a fault that select it, and its place among the requests that fit them.
     pub selection: String,
     pub nth: usize,
+    /// Its place among all requests of the run.
+    pub number: u32,
+    /// Whether the end of its connection undoes it, so that a lost reply is the same as a lost request.
+    pub is_undone: bool,
     kind: Request,
 }
 
@@ -48,14 +52,17 @@ struct Listed {
     port: u16,
     caller_port: Option<u16>,
     request: Request,
+    #[serde(default)]
+    number: u32,
     /// Equal for requests with the same content.
     same_as: Option<u32>,
 }
 
 impl Step {
-    /// Returns whether it is a request of HTTP.
-    pub fn is_http(&self) -> bool {
-        self.kind.protocol == Protocol::Http
+    /// Returns whether it can fail in a way, such as `request:status`.
+    pub fn can_fail(&self, way: &str) -> bool {
+        (self.kind.is_http() || !way.contains("status"))
+            && (self.kind.protocol == Protocol::Http || !way.contains("twice"))
     }
 
     /// Returns whether this fact is about its request.
@@ -94,10 +101,17 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
         if *tried_of_kind < MAX_OF_KIND && tried.as_ref().is_none_or(|tried| **tried < MAX_REPETITIONS) {
             *tried_of_kind += 1;
             tried.into_iter().for_each(|tried| *tried += 1);
+            let (number, is_undone) = (listed[place].number, is_in_transaction(&listed[..=place]));
             let place = if nth > 1 { format!(" ({nth})") } else { String::new() };
             let selection = format!("links={caller}/{server}:port={port}{}:nth={nth}", filter(&kind));
+
             steps.push(Step {
-                name: format!("{caller} → {server}: {request}{place}"), selection, nth, kind
+                name: format!("{caller} → {server}: {request}{place}"),
+                selection,
+                nth,
+                kind,
+                number,
+                is_undone,
             });
             continue;
         }
@@ -133,6 +147,18 @@ fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
     listed.iter().map(content).collect()
 }
 
+/// Returns whether the last request is an ordinary statement in a transaction that has only had such.
+fn is_in_transaction(listed: &[Listed]) -> bool {
+    let connection = |it: &Listed| (it.caller, it.caller_port, it.server, it.port);
+    let mut own = listed
+        .iter()
+        .rev()
+        .filter(|it| listed.last().map(connection) == Some(connection(it)))
+        .map(|it| &it.request);
+    own.find(|it| !["SELECT", "INSERT", "UPDATE", "DELETE"].contains(&&*it.verb))
+        .is_some_and(|it| it.protocol == Protocol::Sql && ["BEGIN", "START"].contains(&&*it.verb))
+}
+
 /// Returns a request without the parts of its path that look like ids.
 fn kind(request: &Request) -> Request {
     let is_fixed = |part: &str| {
@@ -140,7 +166,7 @@ fn kind(request: &Request) -> Request {
         is_version || part.chars().all(|letter| letter.is_ascii_alphabetic() || "-_.".contains(letter))
     };
     let mut kind = request.clone();
-    if request.protocol == Protocol::Http {
+    if request.is_http() {
         let parts = request.subject.split('/').map(|part| if is_fixed(part) { part } else { "*" });
         kind.subject = Vec::from_iter(parts).join("/");
     }
@@ -150,7 +176,8 @@ fn kind(request: &Request) -> Request {
 /// Returns the words that select requests of a kind.
 fn filter(Request { protocol, verb, subject, .. }: &Request) -> String {
     match protocol {
-        Protocol::Http => format!(":method={verb}:path={subject}"),
+        Protocol::Http2 if subject.is_empty() => String::new(),
+        Protocol::Http | Protocol::Http2 => format!(":method={verb}:path={subject}"),
         Protocol::Sql | Protocol::Redis | Protocol::Amqp => format!(":command={verb}"),
         Protocol::Tls | Protocol::Other => String::new(),
     }
@@ -158,8 +185,8 @@ fn filter(Request { protocol, verb, subject, .. }: &Request) -> String {
 
 /// Returns whether the words for a kind also select this request, which may be of another.
 fn selects(kind: &Request, request: &Request) -> bool {
-    let has_path = kind.protocol != Protocol::Http || matches_pattern(&kind.subject, &request.subject);
-    kind.is_opaque() || kind.protocol == request.protocol && kind.verb == request.verb && has_path
+    let has_path = !kind.is_http() || matches_pattern(&kind.subject, &request.subject);
+    filter(kind).is_empty() || kind.protocol == request.protocol && kind.verb == request.verb && has_path
 }
 
 #[cfg(test)]

@@ -5,12 +5,13 @@
 
 mod planned;
 mod requested;
+pub mod steps;
 pub mod strikes;
 mod tolerated;
 
 pub use planned::{FaultPlanner, PlannedFaults};
 pub use requested::RequestedFaults;
-pub use tolerated::{DEFAULT_FAULTS, tolerated_faults};
+pub use tolerated::{DEFAULT_FAULTS, tolerated_faults, with_rate_of_applications};
 
 use super::TestSpec;
 use cluster::HarnessError;

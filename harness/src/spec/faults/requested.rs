@@ -41,6 +41,9 @@ impl RequestedFaults {
         nodes: u16,
         rng: &Rng,
     ) -> Result<RequestedFaults, HarnessError> {
+        if !spec.steps.is_empty() {
+            return super::steps::failures(spec, system).map(|_| RequestedFaults::Plan(super::steps::plan()));
+        }
         let listed = |file| RequestedFaults::Listed(Box::new(file));
         if let Some((name, list)) = faults_of_scenario(spec, system) {
             let failed =

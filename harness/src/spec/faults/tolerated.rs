@@ -2,6 +2,7 @@
 
 use super::registry;
 use super::requested::with_hint;
+use crate::spec::{DEFAULT_RATE, Faults, TestSpec, scenario};
 use cluster::HarnessError;
 use cluster::internal::FaultSupport;
 use history::internal::Kind;
@@ -21,8 +22,9 @@ pub(super) fn is_default(kind: &Kind) -> bool {
     kind.basic().is_some_and(|kind| DEFAULT_FAULTS.contains(&kind))
 }
 
-/// What every application meets besides: a request has taken effect, and its reply is lost or late.
-const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:delay-reply:share=4%:lasting=10s,connection:reset:all";
+/// What every application meets besides: a request is lost, or it has taken effect and its reply is lost or late.
+const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:lose:writes=true:share=20%:lasting=2s,\
+    request:delay-reply:share=4%:lasting=10s,connection:reset:all";
 
 /// The limits of the timeouts that a definition can name.
 const SHORTEST_TIMEOUT: Duration = Duration::from_millis(10);
@@ -32,6 +34,19 @@ const LONGEST_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) fn is_application(system: &SystemSpec) -> bool {
     let has_roles = system.application().roles.iter().count() > 1;
     matches!(system, SystemSpec::Defined(definition) if has_roles && !definition.has_guarantees())
+}
+
+/// Lowers the rate for an application, unless the user has chosen the rate or the faults. Each of its operations passes several
+/// services, and under overload timeouts would hide the faults.
+pub fn with_rate_of_applications(spec: TestSpec, system: &SystemSpec) -> TestSpec {
+    const RATE: f64 = 20.0;
+    let is_open = spec.rate == DEFAULT_RATE
+        && !spec.chosen_defaults.rate
+        && spec.faults == Faults::Default
+        && scenario::of(system).is_none();
+    let has_operations =
+        system.application().has_client && spec.command.is_empty() && spec.operations.is_none();
+    if is_open && has_operations && is_application(system) { TestSpec { rate: RATE, ..spec } } else { spec }
 }
 
 /// Returns a crash loop for each role of an application that has one node. Its callers then lose it again while they reconnect.

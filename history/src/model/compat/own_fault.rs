@@ -82,6 +82,16 @@ fn pack(tag: &str, name: &str, details: Option<&Details>) -> FileCorruption {
     FileCorruption::FlipBit { file: Some(format!("{tag}{name}{}", details.unwrap_or_default())) }
 }
 
+impl Fault {
+    /// Returns the fault that this repairs, if it leaves the others of its kind.
+    #[doc(hidden)]
+    pub fn repaired_alone(&self) -> Option<Fault> {
+        Packed::in_fault(self)?.0.details.filter(|details| details.contains("repair"))?;
+        let internal::Fault::Open(open) = self.clone().into() else { return None };
+        Some(internal::Fault::Open(open.repaired()?).into())
+    }
+}
+
 impl From<internal::Fault> for Fault {
     fn from(fault: internal::Fault) -> Fault {
         match fault {

@@ -99,9 +99,28 @@ impl Fault {
     pub fn is_repair(&self) -> bool {
         match self {
             Fault::Basic(fault) => fault.is_repair(),
-            Fault::Open(_) => false,
+            Fault::Open(fault) => fault.repaired().is_some(),
             Fault::Repair(_) => true,
         }
+    }
+}
+
+impl OpenFault {
+    /// The parameter that turns a fault into its own repair.
+    const REPAIR: &str = "repair";
+
+    /// Returns the repair of this fault alone. Others of its kind stay.
+    #[must_use]
+    pub fn own_repair(mut self) -> OpenFault {
+        self.parameters.insert(OpenFault::REPAIR.to_owned(), true.into());
+        self
+    }
+
+    /// Returns the fault of which this is the [`OpenFault::own_repair`].
+    pub fn repaired(&self) -> Option<OpenFault> {
+        let mut fault = self.parameters.contains_key(OpenFault::REPAIR).then(|| self.clone())?;
+        fault.parameters.retain(|name, _| name != OpenFault::REPAIR);
+        Some(fault)
     }
 }
 
@@ -124,6 +143,9 @@ impl fmt::Display for Fault {
 /// For example `connection:reset n1 n2: side clients`.
 impl fmt::Display for OpenFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(fault) = self.repaired() {
+            return write!(f, "repair {fault}");
+        }
         write!(f, "{}", self.kind)?;
         self.variant.iter().try_for_each(|variant| write!(f, ":{variant}"))?;
 

@@ -60,7 +60,8 @@ pub mod internal {
     pub use super::isolated_process::{gain_right_to_mount, replace_file};
     pub use super::names::{NameFault, NameTap, Query};
     pub use super::requests::{
-        Doubt, Filter, Hit, Outcome, Protocol, Request, RequestTap, Rule, Tamperer, Tampering, recognise,
+        Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, RequestTap, Rule, Status, Tamperer,
+        Tampering, Witness, recognise,
     };
     pub use super::silence::Silence;
     pub use super::tcp_sockets::{TcpSocket, TcpSockets};

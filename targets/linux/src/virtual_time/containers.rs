@@ -11,6 +11,10 @@ use std::time::Duration;
 pub const VARIABLE: &str = "TRIBUNAL_CONTAINER";
 /// The directory in which that process finds [`Container::sources`] by their numbers, for reading only.
 pub const SOURCES: &str = "/tmp/tribunal/sources";
+/// Where a container has the tests that were written for Antithesis.
+pub const TEST_TEMPLATES: &str = "/opt/antithesis/test/v1";
+/// The source of its mounts of overlayfs.
+pub const LAYER: &str = "tribunal-layer";
 /// The file in its directory that exists once its restart policy has started it again.
 pub const RESTARTED: &str = "container.restarted";
 
@@ -32,7 +36,7 @@ pub struct Container {
     pub host_name: Option<String>,
     /// The text of its `/etc/hosts`.
     pub hosts: String,
-    /// The entry point with its arguments.
+    /// The entry point with its arguments; empty if it runs the processes of a definition.
     pub command: Vec<String>,
     /// Its variables.
     pub environment: BTreeMap<String, String>,
@@ -56,6 +60,22 @@ pub struct Container {
     pub restart: Restart,
     /// The signal that stops it, and the time after which it is killed.
     pub stop: (i32, Duration),
+}
+
+impl Container {
+    /// Returns whether its image or its mounts have something at or below a path.
+    pub fn has(&self, path: &str) -> bool {
+        let path = std::path::Path::new(path);
+        let bound = self
+            .mounts
+            .iter()
+            .filter_map(|(at, it)| if let Mount::Bind(source) = it.0 { Some((&**at, source)) } else { None });
+        let is_in = |(at, source): (&std::path::Path, usize)| {
+            path.strip_prefix(at)
+                .is_ok_and(|below| self.sources[source].join(below).symlink_metadata().is_ok())
+        };
+        self.mounts.keys().any(|at| at.starts_with(path)) || bound.chain([("/".as_ref(), 0)]).any(is_in)
+    }
 }
 
 /// The containers of a world.

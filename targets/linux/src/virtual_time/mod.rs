@@ -59,7 +59,9 @@ pub use {sandbox::Sandbox, supervisor::Supervisor};
 #[doc(hidden)]
 pub mod internal {
     pub use super::layout::{HOME, HOOKS, Layout, PROGRAM, PROJECT, REVISION, RUN};
-    pub use super::place_data::{Ambush, Catalogued, Depth, PlaceHit, Survey, Visit, Watch};
+    pub use super::place_data::{
+        ASSERTIONS_FOLDER, Ambush, AssertionTimes, Catalogued, Depth, PlaceHit, Survey, Visit, Watch,
+    };
     pub use super::requests::{
         Answer, CONTROLLER, Host, LinkFaults, PausedThread, Reached, Request, Setup, TracedPacket, address_of,
     };

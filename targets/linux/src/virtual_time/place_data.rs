@@ -54,6 +54,12 @@ pub struct PlaceHit {
     pub location: String,
 }
 
+/// The folder in the directory of a node in which processes write their assertions.
+pub const ASSERTIONS_FOLDER: &str = "assertions";
+
+/// For each file there, from the run directory: the offset of each write, and its nanoseconds since the main phase began.
+pub type AssertionTimes = BTreeMap<std::path::PathBuf, BTreeMap<u64, i64>>;
+
 /// The places that a run has reached.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Survey {

@@ -3,7 +3,7 @@
 
 use super::{Injector, PendingResult};
 use history::fact;
-use history::internal::{Evidence, FaultResult, Kind};
+use history::internal::{Evidence, FaultResult, OpenFault};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,6 +22,7 @@ const MAX_NAMED: usize = 5;
 pub struct LastingFaults(Mutex<BTreeMap<String, Vec<Lasting>>>);
 
 struct Lasting {
+    fault: OpenFault,
     /// What must be undone before the next fault begins. It is dropped at the repair.
     _guard: Box<dyn Send>,
     /// The task ends the rest of the fault when this is dropped.
@@ -85,11 +86,11 @@ fn idle() -> FaultResult {
     FaultResult::Skipped("nothing that it applies to was sent until its repair".to_owned())
 }
 
-/// Lets `follow` record the hits of a fault, and end the fault at the repair of its kind. The result is known at the first certain hit,
+/// Lets `follow` record the hits of a fault, and end the fault at its repair. The result is known at the first certain hit,
 /// or at that repair, which drops `guard` at once.
 pub fn begin<F>(
     injector: &Injector,
-    kind: &Kind,
+    fault: &OpenFault,
     guard: impl Send + 'static,
     follow: impl FnOnce(Hits) -> F,
 ) -> PendingResult
@@ -99,7 +100,8 @@ where
     let ((alive, ended), (report, result)) = (watch::channel(()), oneshot::channel());
     let task =
         tokio::spawn(follow(Hits { all: Vec::new(), spared: Vec::new(), result: Some(report), ended }));
-    injector.lasting.lock().entry(kind.to_string()).or_default().push(Lasting {
+    injector.lasting.lock().entry(fault.kind.to_string()).or_default().push(Lasting {
+        fault: fault.clone(),
         _guard: Box::new(guard),
         _alive: alive,
         task,
@@ -110,7 +112,20 @@ where
 
 /// Ends the faults of a kind, and names what they have hit. `what` is the word for these things.
 pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingResult {
-    let lasting = injector.lasting.lock().remove(kind).unwrap_or_default();
+    end(injector.lasting.lock().remove(kind).unwrap_or_default(), what)
+}
+
+/// Ends one fault, and leaves the others of its kind.
+pub fn repair_alone(injector: &Injector, fault: &OpenFault, what: &'static str) -> PendingResult {
+    let mut all = injector.lasting.lock();
+    let of_kind = all.entry(fault.kind.to_string()).or_default();
+    end(
+        Vec::from_iter(of_kind.iter().rposition(|it| it.fault == *fault).map(|place| of_kind.remove(place))),
+        what,
+    )
+}
+
+fn end(lasting: Vec<Lasting>, what: &'static str) -> PendingResult {
     let tasks = Vec::from_iter(lasting.into_iter().map(|lasting| lasting.task));
 
     Box::pin(async move {
@@ -122,6 +137,8 @@ pub fn repair(injector: &Injector, kind: &str, what: &'static str) -> PendingRes
             spared.extend(of_fault.spared);
         }
 
+        // Among requests that are only listed, those that have failed must not be cut off.
+        hits.sort_by_cached_key(|hit| hit.facts.iter().any(|fact| serde_json::json!(fact)["listed"] == true));
         let count = hits.len();
         let mut all = fact!("repaired", "{what} that were hit: {count}", count);
         for (place, hit) in hits.into_iter().take(MAX_FACTS).enumerate() {

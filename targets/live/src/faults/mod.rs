@@ -29,6 +29,7 @@ pub(crate) mod thread_delays;
 mod thread_pauses;
 
 pub use injector::Injector;
+pub use requests::failure_of;
 
 use crate::node::ProcessState;
 use crate::platform::Platform;
@@ -67,6 +68,11 @@ pub const MECHANISMS: &[Mechanism] = &[
     pods::PODS,
 ];
 
+/// Returns whether a fault of this kind can be repaired while others stay.
+pub fn is_repaired_alone(kind: &Kind) -> bool {
+    [connections::CONNECTIONS.kind, requests::REQUESTS.kind].map(Kind::built_in).contains(kind)
+}
+
 /// Injects the faults that arrive on `faults`, one after the other, and reports each result as an event of the cluster. It
 /// runs until it is cancelled.
 pub async fn serve(injector: Arc<Injector>, mut faults: mpsc::UnboundedReceiver<Fault>) {
@@ -97,7 +103,10 @@ async fn inject(injector: &Arc<Injector>, fault: Fault) -> PendingResult {
             own::apply(injector, name, Some(nodes))
         }
         (Fault::Repair(Kind::Own(name)), _) => own::apply(injector, name, None),
-        (Fault::Open(fault), Some(mechanism)) => (mechanism.inject)(injector, fault),
+        (Fault::Open(fault), Some(mechanism)) => match fault.repaired() {
+            Some(earlier) => lasting::repair_alone(injector, &earlier, requests::WHAT_IS_HIT),
+            None => (mechanism.inject)(injector, fault),
+        },
         (Fault::Repair(_), Some(mechanism)) => (mechanism.repair)(injector),
         (_, None) => at_once(FaultResult::Skipped(format!("real nodes have no fault {kind}"))),
     }

@@ -4,9 +4,10 @@ use super::lasting::{self, Hits};
 use super::tampering::{self, Scope, number};
 use super::{Injector, Mechanism, PendingResult, at_once};
 use crate::platform::Platform;
+use cluster::internal::{GRPC_FAILURES, grpc_code, http_headers};
 use history::fact;
 use history::internal::{End, Evidence, FaultResult, OpenFault};
-use linux::net::internal::{Doubt, Filter, Hit, Outcome, Rule, Tampering};
+use linux::net::internal::{Doubt, Filter, Hit, Outcome, Rule, Status, Tampering};
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,21 +28,43 @@ fn check(platform: &dyn Platform) -> Result<(), String> {
     tampering::check_queue(platform.is_local() && !platform.is_simulated())
 }
 
-fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
-    let tampering = match fault.variant.as_deref().unwrap_or_default() {
+/// Returns what a fault does to a request that it hits; `None` for an unknown variant.
+pub fn failure_of(fault: &OpenFault) -> Option<(Tampering, Status)> {
+    let (code, text) =
+        (number(fault, "code").unwrap_or(503), |name: &str| fault.parameters.get(name)?.as_str());
+    let tampering = match fault.variant.as_deref()? {
         "list" => Tampering::List,
         "lose" => Tampering::LoseRequest,
-        "status" => Tampering::Status(number(&fault, "code").unwrap_or(503)),
+        "status" if number(fault, "executed") == Some(1) => Tampering::LateStatus(code),
+        "status" => Tampering::Status(code),
         "twice" => Tampering::Copy,
         "lose-reply" => Tampering::LoseReply,
         "cut-reply" => Tampering::CutReply,
-        "delay-reply" => Tampering::DelayReply(number(&fault, "delay").map(Duration::from_millis)),
-        other => return at_once(FaultResult::Skipped(format!("requests have no fault {other}"))),
+        "delay-reply" => Tampering::DelayReply(number(fault, "delay").map(Duration::from_millis)),
+        _ => return None,
+    };
+    let headers = text("headers").and_then(http_headers).unwrap_or_default();
+    Some((
+        tampering,
+        Status {
+            grpc: text("grpc").and_then(grpc_code),
+            headers,
+            body: text("body").unwrap_or_default().to_owned(),
+        },
+    ))
+}
+
+fn inject(injector: &Arc<Injector>, fault: OpenFault) -> PendingResult {
+    let Some((tampering, _)) = failure_of(&fault) else {
+        return at_once(FaultResult::Skipped(format!(
+            "requests have no fault {}",
+            fault.variant.unwrap_or_default()
+        )));
     };
     begin(injector, &fault, tampering).unwrap_or_else(|why| at_once(FaultResult::Doubtful(why.to_string())))
 }
 
-/// Puts a fault into force until the repair of its kind. Its result is known at its first certain hit, or at that repair.
+/// Puts a fault into force until its repair. Its result is known at its first certain hit, or at that repair.
 pub fn begin(
     injector: &Arc<Injector>,
     fault: &OpenFault,
@@ -49,9 +72,7 @@ pub fn begin(
 ) -> Result<PendingResult, Box<dyn Error>> {
     let scope = Scope::of(&injector.cluster, fault)?;
     let number = tampering::install(&injector.cluster, &scope, rule(fault, &scope, tampering))?;
-    Ok(lasting::begin(injector, &fault.kind, (), |hits| {
-        follow(Arc::clone(injector), (number, scope, tampering), hits)
-    }))
+    Ok(lasting::begin(injector, fault, (), |hits| follow(Arc::clone(injector), (number, scope), hits)))
 }
 
 fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering) -> Rule {
@@ -67,20 +88,17 @@ fn rule(fault: &OpenFault, scope: &Scope, tampering: Tampering) -> Rule {
     let (nth, share) = (number(fault, "nth").unwrap_or(1), number(fault, "share"));
     let times = number(fault, "times").unwrap_or(if share.is_some() { u32::MAX } else { 1 });
     let share = (share.unwrap_or(1000), number(fault, "seed").unwrap_or(0));
-    Rule { tampering, flows: scope.flows(), port: scope.port, filter, nth, share, times }
+    let status = failure_of(fault).map(|it| it.1).unwrap_or_default();
+    Rule { tampering, status, flows: scope.flows(), port: scope.port, filter, nth, share, times }
 }
 
 /// Records the hits of a fault, and ends it at its repair.
-async fn follow(
-    injector: Arc<Injector>,
-    (number, scope, tampering): (u64, Scope, Tampering),
-    mut hits: Hits,
-) -> Hits {
+async fn follow(injector: Arc<Injector>, (number, scope): (u64, Scope), mut hits: Hits) -> Hits {
     let mut is_over = false;
     while !is_over {
         is_over = hits.is_over().await;
         for mut hit in tampering::take_hits(&injector.cluster, number, is_over) {
-            if tampering == Tampering::Copy {
+            if hit.tampering == Tampering::Copy {
                 // A copy that does not arrive is no hit.
                 let Some(is_answered) = send_copy(&injector, &hit).await else { continue };
                 hit.doubt = (!is_answered).then_some(Doubt::NoReply);
@@ -90,7 +108,7 @@ async fn follow(
                 (None, Some(_)) => Hits::record_doubtful,
                 (None, None) => Hits::record,
             };
-            record(&mut hits, evidence(&injector, &scope, hit, tampering));
+            record(&mut hits, evidence(&injector, &scope, hit));
         }
     }
     hits
@@ -106,7 +124,7 @@ async fn send_copy(injector: &Injector, hit: &Hit) -> Option<bool> {
     Some(matches!(timeout(COPY_TIMEOUT, stream.read(&mut [0; 4096])).await, Ok(Ok(1..))))
 }
 
-fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) -> Evidence {
+fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
     let node = |address| scope.ends.get(address).copied().and_then(End::node);
     let name = |address| {
         node(address).map_or_else(|| "clients".to_owned(), |node| injector.cluster.system.node_name(node))
@@ -122,7 +140,14 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) 
     let request = hit.request.as_ref().map(ToString::to_string).unwrap_or_default();
     let (caller, server, port) = (node(hit.caller.ip()), node(hit.server.ip()), hit.server.port());
     if let Some(outcome) = hit.spared {
-        let why = if outcome == Outcome::Refused { "the server has refused it" } else { "it has no reply" };
+        let why = match outcome {
+            Outcome::Refused => "the server has refused it",
+            Outcome::Hidden => {
+                "its headers refer to those from before the fault; add connection:reset, or use --on sim"
+            }
+            Outcome::Begun => "a part of a response had passed",
+            _ => "it has no reply",
+        };
         return fact!(
             "spared",
             "{connection}: {request} was left alone, because {why}",
@@ -131,10 +156,13 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) 
         );
     }
 
-    let what = match tampering {
+    let of_grpc = hit.grpc.and_then(|code| GRPC_FAILURES.split(' ').nth(usize::from(code) - 1));
+    let status = |code: u16| of_grpc.map_or(code.to_string(), str::to_owned);
+    let what = match hit.tampering {
         Tampering::List => request,
         Tampering::LoseRequest => format!("{request} was lost"),
-        Tampering::Status(status) => format!("{request} got the status {status}"),
+        Tampering::Status(code) => format!("{request} got the status {}", status(code)),
+        Tampering::LateStatus(code) => format!("the reply to {request} became the status {}", status(code)),
         Tampering::Copy => format!("{request} was delivered twice"),
         Tampering::LoseReply => format!("the reply to {request} was lost"),
         Tampering::CutReply => format!("the reply to {request} was cut"),
@@ -148,4 +176,5 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit, tampering: Tampering) 
         .with("caller_port", &hit.caller.port())
         .with("number", &hit.number)
         .with("same_as", &hit.same_as)
+        .with("listed", &(hit.tampering == Tampering::List))
 }

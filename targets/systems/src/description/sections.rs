@@ -92,6 +92,9 @@ pub struct ClusterDefinition {
     /// The directories that nodes in the simulator share with this machine, relative to the definition.
     #[serde(default)]
     pub(crate) shared: Vec<std::path::PathBuf>,
+    /// Whether nodes in the simulator run in the `image` of the definition.
+    #[serde(default)]
+    pub(crate) simulate_image: bool,
 }
 
 /// The section `[members]` of a definition: how to read the members of the running cluster, and how to add and remove one.
@@ -281,6 +284,9 @@ pub struct CheckSection {
     /// Whether the rule is that no assertion of a process fails.
     #[serde(default)]
     pub assertions: bool,
+    /// Whether the rule is that the test commands in the containers succeed.
+    #[serde(default)]
+    pub test_commands: bool,
 }
 
 /// When the command of a check runs.

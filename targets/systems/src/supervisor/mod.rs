@@ -4,6 +4,8 @@
 //! the node is the leader, and exits when one of them does. Signals reach all of them, because the harness sends them
 //! to the whole process tree.
 
+#[doc(hidden)]
+pub mod assertions;
 mod container;
 mod journal;
 mod leadership;
@@ -14,6 +16,9 @@ mod unit;
 mod user;
 
 pub use crate::probe::Probe;
+pub(crate) use assertions::VARIABLE as ASSERTIONS_VARIABLE;
+#[doc(hidden)]
+pub use container::commands as test_commands;
 pub use members::{MembersRequest, MembersSpec};
 pub use unit::{UnitArgs, run as run_unit};
 
@@ -62,10 +67,8 @@ const UNPROBED_START: Duration = Duration::from_secs(1);
 const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The directory for temporary files, in the node's directory.
 const TEMPORARY: &str = "tmp";
-/// The variable with the file to which the libraries of Antithesis write assertions. If a process has it without a value, it gets one.
-pub(crate) const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
-/// The directory with these files, in the node's directory.
-pub const ASSERTIONS_FOLDER: &str = "assertions";
+/// The directory with the assertions of processes, in the node's directory.
+pub const ASSERTIONS_FOLDER: &str = linux::virtual_time::internal::ASSERTIONS_FOLDER;
 /// The setting that counts how often the data of the node was replaced by a backup.
 pub(crate) const RESTORES: &str = "nodes.restores";
 /// How often the reason is logged why a process is not ready.
@@ -120,9 +123,10 @@ pub struct SuperviseArgs {
 
 /// Runs the command `tribunal supervise`: runs the processes of one node until one of them exits, and returns its exit code.
 pub fn supervise(args: &SuperviseArgs) -> ExitCode {
-    let ended = match std::env::var(linux::virtual_time::containers::VARIABLE) {
-        Ok(plan) if is_inside() => container::run(&plan, &args.spec),
-        _ => start(args).and_then(|(spec, lease)| spec.run(lease)),
+    let run_processes = || start(args).and_then(|(spec, lease)| spec.run(lease));
+    let ended = match container::plan() {
+        Some(plan) => container::run(&plan, &args.spec, run_processes),
+        None => run_processes(),
     };
     match ended {
         Ok(code) => ExitCode::from(code),
@@ -324,7 +328,11 @@ impl NodeSpec {
         let mut command = self.command(process, &process.setup)?;
         // The setup of a later process may need the earlier ones.
         let is_alone = self.processes.first().is_some_and(|first| std::ptr::eq(first, process));
-        if is_inside() && is_alone && simulated_setup::delegate(&command, &self.variables)? {
+        if is_inside()
+            && is_alone
+            && container::plan().is_none()
+            && simulated_setup::delegate(&command, &self.variables)?
+        {
             return Ok(());
         }
 
@@ -376,12 +384,11 @@ impl NodeSpec {
         Ok(command)
     }
 
-    /// Creates a file for the assertions of one start of a process: some libraries empty the file that they get.
     fn new_assertions_file(&self, process: &Process) -> Result<PathBuf, String> {
         let folder = self.variables.dir.join(ASSERTIONS_FOLDER);
-        let file = folder.join(format!("{}.jsonl", fs::read_dir(&folder).map_or(0, Iterator::count) + 1));
-        let created = fs::create_dir_all(&folder).and_then(|()| fs::write(&file, ""));
-        created.map_err(|error| format!("cannot create {}: {error}", file.display()))?;
+        let created = fs::create_dir_all(&folder).and_then(|()| assertions::new_file(&folder, ""));
+        let file =
+            created.map_err(|error| format!("cannot create a file in {}: {error}", folder.display()))?;
         self.change_owner(process, &file).map(|()| file)
     }
 

@@ -5,6 +5,7 @@
 
 mod change;
 mod copies;
+mod layers;
 mod restoration;
 #[cfg(test)]
 mod tests;
@@ -63,6 +64,7 @@ pub struct Mirror {
     open: BTreeMap<u64, File>,
     /// The ordinary files that programs have mapped for writing, by their numbers.
     mapped: BTreeMap<u64, File>,
+    layers: layers::Layers,
     now: Duration,
     collected_at: Duration,
 }
@@ -86,6 +88,7 @@ impl Mirror {
             deleted: BTreeMap::new(),
             open: BTreeMap::new(),
             mapped: BTreeMap::new(),
+            layers: layers::Layers::default(),
             now: Duration::ZERO,
             collected_at: Duration::ZERO,
         };
@@ -218,12 +221,16 @@ impl Mirror {
             Change::Remove(_) | Change::Rename { .. } => {}
         }
 
-        if let Some(Twin { number, .. }) = change.deleted().and_then(|file| self.twins.remove(&file)) {
+        change.deleted().into_iter().for_each(|file| self.forget(file));
+        Ok(())
+    }
+
+    fn forget(&mut self, file: FileId) {
+        if let Some(Twin { number, .. }) = self.twins.remove(&file) {
             self.open.remove(&number);
             self.mapped.remove(&number);
             self.volume.forget(number, u64::MAX);
         }
-        Ok(())
     }
 
     fn read_ordinary(&mut self, number: u64, path: &Path, range: &Range<u64>) -> io::Result<Vec<u8>> {
@@ -325,6 +332,7 @@ impl Mirror {
 
         let changed = self.volume.state().unsynced().map(|(number, _)| number).collect();
         let (cut, _) = self.volume.lose(tear.map(Rng::new))?;
+        self.layers.restore(&changed)?;
         self.volume = volume_over(&self.durable, self.now)?;
         self.volume.set_model(cut.model)?;
 

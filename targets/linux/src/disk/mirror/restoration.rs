@@ -48,6 +48,9 @@ impl Restoration<'_> {
 
     fn list_durable(&mut self, directory: u64, path: &Path) -> io::Result<()> {
         for (_, _, name) in self.mirror.volume.list(directory)? {
+            if directory == ROOT && self.mirror.layers.is_twin(&name) {
+                continue;
+            }
             let (twin, path) = (self.mirror.volume.look_up(directory, &name)?, path.join(name));
             if twin.durable.is_dir() {
                 self.list_durable(twin.number, &path)?;

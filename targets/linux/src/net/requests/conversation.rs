@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 /// With more requests that lack a reply, the connection counts as not understood.
 const MAX_OPEN: usize = 100_000;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Conversation {
     reader: Box<dyn Reader>,
     log: Log,
     /// The requests without an outcome.
     open: BTreeMap<Id, Asked>,
     /// Whether the reader may have missed requests, and whether the caller has sent some without waiting for the open ones.
-    is_joined: bool,
+    pub is_joined: bool,
     has_overlap: bool,
     has_begun: bool,
 }
@@ -43,6 +43,15 @@ impl Conversation {
     /// Returns the caller's last request, if it has no outcome yet.
     pub fn last_open(&self) -> Option<&Asked> {
         self.open.values().next_back()
+    }
+
+    /// Returns whether it is worth following before any fault, or may yet turn out to be.
+    pub fn needs_past(&self) -> bool {
+        self.reader.needs_past() || self.reader.is_guess()
+    }
+
+    pub fn is_multiplexed(&self) -> bool {
+        self.reader.is_multiplexed()
     }
 
     /// Notes whether the last request is being kept from the server.
@@ -92,7 +101,8 @@ impl Conversation {
         for mut event in self.log.events.drain(..) {
             match &mut event {
                 Event::Asked(asked) => {
-                    self.has_overlap |= earlier.is_some_and(|id| self.open.contains_key(&id));
+                    self.has_overlap |= !self.reader.is_multiplexed()
+                        && earlier.is_some_and(|id| self.open.contains_key(&id));
                     self.open.insert(asked.id, asked.clone());
                 }
                 Event::Answered(answered) => {
@@ -102,7 +112,7 @@ impl Conversation {
                     self.open.remove(&answered.id);
                     self.has_overlap &= !self.open.is_empty();
                 }
-                Event::Whole(..) => {}
+                Event::Whole(..) | Event::Replaceable(..) => {}
             }
             found.push(Found { event, start, end });
         }

@@ -12,17 +12,21 @@ mod protocols;
 mod request;
 mod rule;
 mod selection;
+mod status;
 mod stream;
 mod tamperer;
 mod tap;
 pub(super) mod tcp_packet;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 pub use conversation::recognise;
 pub use request::{Doubt, Outcome, Protocol, Request};
-pub use rule::{Filter, Rule, Tampering};
+pub use rule::{Failures, Filter, Rule, Tampering};
+pub use status::Status;
 pub use tamperer::{Hit, Tamperer};
 #[cfg(target_arch = "x86_64")]
 pub(crate) use tamperer::{Segment, SegmentKind, Verdict};
 pub use tap::RequestTap;
+pub use witness::Witness;

@@ -12,6 +12,8 @@ const LONGEST_SUBJECT: usize = 200;
 pub enum Protocol {
     /// HTTP/1.0 or 1.1.
     Http,
+    /// HTTP/2 without TLS, and gRPC in it.
+    Http2,
     /// That of PostgreSQL or MySQL.
     Sql,
     /// That of Redis.
@@ -62,6 +64,10 @@ pub enum Outcome {
     Unanswered,
     /// Its reply, if it gets one, will not be recognised.
     Untracked,
+    /// Its headers refer to those of requests from before the fault.
+    Hidden,
+    /// A part of a response has passed, which no status can follow.
+    Begun,
 }
 
 /// Why a fault may not have had its promised effect.
@@ -83,6 +89,8 @@ pub enum Doubt {
     Uncommitted,
     /// The copy of a request has got no reply.
     NoReply,
+    /// The headers of the reply refer to those from before the fault.
+    HiddenHeaders,
 }
 
 impl Request {
@@ -94,6 +102,11 @@ impl Request {
     /// Returns a request that cannot be read.
     pub(super) fn opaque(protocol: Protocol) -> Request {
         Request::new(protocol, "", "", Purpose::Unknown)
+    }
+
+    /// Returns whether it has a method and a path.
+    pub fn is_http(&self) -> bool {
+        matches!(self.protocol, Protocol::Http | Protocol::Http2)
     }
 
     /// Returns whether its protocol is one that Tribunal cannot read.
@@ -122,6 +135,7 @@ impl fmt::Display for Doubt {
             Doubt::Overlap => "requests overlap on this connection, so it may belong to an earlier one",
             Doubt::Failure => "it is an error that leaves open what the server has executed",
             Doubt::Uncommitted => "the server had not committed the statement, and may undo it",
+            Doubt::HiddenHeaders => "its status refers to headers from before the fault",
             Doubt::NoReply => "the server has not answered the copy",
         })
     }

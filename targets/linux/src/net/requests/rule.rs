@@ -1,9 +1,10 @@
 //! What a fault does to which requests.
 
 use super::request::{Protocol, Purpose, Request};
+use super::status::Status;
 use history::wildcards::matches_pattern;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ pub enum Tampering {
     LoseRequest,
     /// The caller gets this status of HTTP, and the request does not arrive.
     Status(u16),
+    /// The caller gets this status in place of the reply.
+    LateStatus(u16),
     /// The HTTP request is copied, so that it can be sent again.
     Copy,
     /// The connection is reset in place of the data that shows the outcome.
@@ -52,6 +55,8 @@ pub struct Filter {
 pub struct Rule {
     /// What happens.
     pub tampering: Tampering,
+    /// The rest of its status.
+    pub status: Status,
     /// The addresses of callers, each with that of a server.
     pub flows: BTreeSet<(Ipv4Addr, Ipv4Addr)>,
     /// The port of the servers; `None` for any.
@@ -66,14 +71,28 @@ pub struct Rule {
     pub times: u32,
 }
 
+/// What happens to some of the requests that are listed, by their numbers.
+pub type Failures = BTreeMap<u32, (Tampering, Status)>;
+
 impl Rule {
+    /// Returns whether a request might count if its headers could be read.
+    pub(super) fn cannot_read(&self, request: &Request) -> bool {
+        let Filter { method, path, .. } = &self.filter;
+        request.protocol == Protocol::Http2
+            && (method.is_some() && request.verb.is_empty() || path.is_some() && request.subject.is_empty())
+    }
+
     /// Returns whether a request counts. `sent` is how many bytes its connection has carried with it.
     pub(super) fn accepts(&self, request: &Request, sent: u64) -> bool {
         let Filter { method, path, command, only_writes, after_bytes } = &self.filter;
-        let is_http = request.protocol == Protocol::Http;
+        let is_http = request.is_http();
+        if self.tampering == Tampering::Copy && request.protocol != Protocol::Http {
+            return false;
+        }
+
         let needs_http = method.is_some()
             || path.is_some()
-            || matches!(self.tampering, Tampering::Status(_) | Tampering::Copy);
+            || matches!(self.tampering, Tampering::Status(_) | Tampering::LateStatus(_));
 
         let has_verb =
             [method, command].into_iter().flatten().all(|verb| verb.eq_ignore_ascii_case(&request.verb));

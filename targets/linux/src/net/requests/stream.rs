@@ -6,7 +6,7 @@ use std::borrow::Cow;
 const MAX_EARLY: usize = 1_024;
 
 /// One direction of a connection, from the first segment that was seen.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Stream {
     /// The sequence number of the next byte.
     next: Option<u32>,
@@ -19,9 +19,9 @@ pub(super) fn distance(origin: u32, position: u32) -> i64 {
 }
 
 impl Stream {
-    /// Notes the sequence number of the first byte, unless it is known.
-    pub fn begin(&mut self, position: u32) {
-        self.next.get_or_insert(position);
+    /// Returns the sequence number of the next byte, once a segment was seen.
+    pub fn next(&self) -> Option<u32> {
+        self.next
     }
 
     /// Returns whether bytes are missing before some that were seen.
@@ -62,7 +62,7 @@ mod tests {
         for seed in 0..200 {
             let (mut rng, mut stream, mut read) = (Rng::new(seed), Stream::default(), Vec::new());
             let origin = u32::MAX - 100;
-            stream.begin(origin);
+            stream.take(origin, &[]);
 
             while read.len() < whole.len() {
                 let from = rng.below(256) as usize * usize::from(rng.coin(0.9));

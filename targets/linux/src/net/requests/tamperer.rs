@@ -1,11 +1,13 @@
 //! Decides what becomes of each TCP segment under a fault. It does no I/O and reads no clock.
 
-use super::conversation::{Conversation, Found};
+use super::conversation::Found;
 use super::protocols::{Answered, Asked, Event, Id};
 use super::request::{Doubt, Outcome, Protocol, Request};
-use super::rule::{Rule, Tampering};
+use super::rule::{Failures, Rule, Tampering};
 use super::selection::Selection;
-use super::stream::{Stream, distance};
+use super::status::{Form, Status};
+use super::stream::distance;
+use super::witness::{Followed, News, Witness};
 use history::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -58,13 +60,20 @@ pub enum Verdict {
     Shorten(usize),
     /// The server gets a reset instead, and the caller an acknowledgement.
     Absorb,
-    /// The server gets a reset instead, and the caller these bytes and the end of the stream.
-    Answer(Vec<u8>),
+    /// The server gets a reset instead, and the caller these bytes and the end of the stream. They have this sequence number, or else the one
+    /// that the caller expects.
+    Answer(Option<u32>, Vec<u8>),
+    /// The caller gets these bytes instead, and the end of the stream. The server gets a reset.
+    Replace(Vec<u8>),
 }
 
 /// A request or a connection that a fault has chosen.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hit {
+    /// What has happened.
+    pub tampering: Tampering,
+    /// The status of gRPC that the caller has got.
+    pub grpc: Option<u8>,
     /// The end that has opened the connection.
     pub caller: SocketAddrV4,
     /// The other end.
@@ -87,6 +96,7 @@ pub struct Hit {
 #[derive(Debug)]
 pub struct Tamperer {
     rule: Rule,
+    failures: Failures,
     rng: Rng,
     selection: Selection,
     connections: BTreeMap<(SocketAddrV4, SocketAddrV4), Connection>,
@@ -99,15 +109,13 @@ pub struct Tamperer {
 
 #[derive(Debug)]
 struct Connection {
-    of_caller: Stream,
-    of_server: Stream,
-    conversation: Conversation,
+    followed: Followed,
     /// How many bytes the caller has sent.
     sent: u64,
     /// The requests whose replies are to be hit.
     chosen: BTreeMap<Id, Hit>,
     /// The request of HTTP that is to be listed or copied when it is whole.
-    unfinished: Option<Request>,
+    unfinished: Option<Hit>,
     /// The sequence number from which the caller's data is withheld, and until when.
     withheld: Option<(u32, Duration)>,
     stage: Stage,
@@ -125,19 +133,10 @@ enum Stage {
     Answered,
 }
 
-impl Hit {
-    fn new(segment: Segment<'_>, request: Option<Request>, number: u32) -> Hit {
-        let Segment { caller, server, .. } = segment;
-        Hit { caller, server, request, number, same_as: None, copy: Vec::new(), doubt: None, spared: None }
-    }
-}
-
 impl Connection {
-    fn new(is_joined: bool) -> Connection {
+    fn new(followed: Followed) -> Connection {
         Connection {
-            of_caller: Stream::default(),
-            of_server: Stream::default(),
-            conversation: Conversation::new(is_joined),
+            followed,
             sent: 0,
             chosen: BTreeMap::new(),
             unfinished: None,
@@ -149,7 +148,7 @@ impl Connection {
     /// Returns what becomes of a segment of the caller, as far as its data may be withheld.
     fn withholding(&mut self, segment: Segment<'_>, now: Duration) -> Verdict {
         if self.withheld.take_if(|(_, until)| *until <= now).is_some() {
-            self.conversation.withhold(false);
+            self.followed.conversation.withhold(false);
         }
         match self.withheld.map(|(from, _)| distance(segment.position, from)) {
             Some(..=0) => Verdict::Drop,
@@ -163,7 +162,45 @@ impl Tamperer {
     /// Begins a fault.
     pub fn new(rule: Rule) -> Tamperer {
         let (selection, connections, contents, copies, hits) = Default::default();
-        Tamperer { rng: Rng::new(rule.share.1), rule, selection, connections, contents, copies, hits }
+        Tamperer {
+            rng: Rng::new(rule.share.1),
+            rule,
+            failures: Failures::new(),
+            selection,
+            connections,
+            contents,
+            copies,
+            hits,
+        }
+    }
+
+    /// Lets it begin with what is known of the open connections. If it lists requests, these `failures` happen to them.
+    #[must_use]
+    pub fn knowing(self, witness: Option<&Witness>, failures: Failures) -> Tamperer {
+        let open =
+            witness.into_iter().flat_map(|it| &it.0).map(|(ends, it)| (*ends, Connection::new(it.clone())));
+        Tamperer { connections: open.collect(), failures, ..self }
+    }
+
+    /// Returns whether it is a fault that holds segments.
+    pub fn delays(&self) -> bool {
+        matches!(self.rule.tampering, Tampering::DelayReply(_))
+    }
+
+    fn hit(&self, Segment { caller, server, .. }: Segment<'_>, request: Option<Request>) -> Hit {
+        let (tampering, number) = (self.rule.tampering, self.selection.counted);
+        Hit {
+            tampering,
+            grpc: None,
+            caller,
+            server,
+            request,
+            number,
+            same_as: None,
+            copy: Vec::new(),
+            doubt: None,
+            spared: None,
+        }
     }
 
     /// Returns what the fault has affected since the last call.
@@ -183,10 +220,11 @@ impl Tamperer {
 
         // The ports of an earlier connection may be used again.
         let is_new = segment.kind == SegmentKind::Connect && segment.is_for_server;
-        let mut connection = self.connections.remove(&ends).unwrap_or_else(|| Connection::new(true));
+        let mut connection =
+            self.connections.remove(&ends).unwrap_or_else(|| Connection::new(Followed::new(true)));
         if is_new {
             self.selection.give_back(connection.chosen.len());
-            connection = Connection::new(false);
+            connection = Connection::new(Followed::new(false));
         }
         let verdict = match self.of_connection(&mut connection, segment) {
             Some(verdict) => verdict,
@@ -195,7 +233,7 @@ impl Tamperer {
 
         let has_ended = segment.kind == SegmentKind::Reset
             || segment.kind == SegmentKind::End && !segment.is_for_server
-            || connection.stage == Stage::Ended;
+            || matches!(connection.stage, Stage::Ended | Stage::Answered);
         if has_ended {
             self.selection.give_back(std::mem::take(&mut connection.chosen).len());
             self.finish(&mut connection, segment, None, None);
@@ -209,12 +247,12 @@ impl Tamperer {
         let has_content = !segment.data.is_empty() || segment.kind == SegmentKind::End;
         Some(match (self.rule.tampering, connection.stage, segment.kind) {
             (Tampering::Refuse, _, SegmentKind::Connect) if segment.is_for_server => {
-                self.hits.push(Hit::new(segment, None, 0));
+                self.hits.push(self.hit(segment, None));
                 Verdict::Reset
             }
             (Tampering::Stall, ..) if has_content => {
                 if std::mem::replace(&mut connection.stage, Stage::Stalled) != Stage::Stalled {
-                    self.hits.push(Hit::new(segment, None, 0));
+                    self.hits.push(self.hit(segment, None));
                 }
                 Verdict::Drop
             }
@@ -225,11 +263,11 @@ impl Tamperer {
             // Many callers read the answer only when they have sent their whole body.
             (_, Stage::Answered, _) if has_content && segment.is_for_server => Verdict::Absorb,
             (_, Stage::Answered, SegmentKind::Reset) if !segment.is_for_server => Verdict::Drop,
+            (_, Stage::Answered, _) if has_content => Verdict::Drop,
             (_, Stage::Answered, _) => Verdict::Pass,
 
             (.., SegmentKind::Connect) => {
-                let Connection { of_caller, of_server, .. } = connection;
-                if segment.is_for_server { of_caller } else { of_server }.begin(segment.position);
+                connection.followed.read(Segment { data: &[], ..segment });
                 Verdict::Pass
             }
             _ if has_content => return None,
@@ -238,45 +276,44 @@ impl Tamperer {
     }
 
     fn of_data(&mut self, connection: &mut Connection, segment: Segment<'_>, now: Duration) -> Verdict {
-        let Connection { of_caller, of_server, .. } = connection;
-        let (own, other) =
-            if segment.is_for_server { (of_caller, of_server) } else { (of_server, of_caller) };
-        let (position, data) = own.take(segment.position, segment.data);
-        // This may answer data that has passed unseen, so nothing is known about the connection any more.
-        if other.has_gap() && !data.is_empty() {
-            *other = Stream::default();
-            connection.conversation = Conversation::new(true);
+        let News { position, length, found, is_restarted } = connection.followed.read(segment);
+        if is_restarted {
             connection.withheld = None;
             self.selection.give_back(std::mem::take(&mut connection.chosen).len());
         }
-
-        let found = if data.is_empty() {
-            Vec::new()
-        } else {
-            connection.conversation.read(&data, segment.is_for_server)
-        };
         if !segment.is_for_server {
-            return self.of_replies(connection, segment, found, now);
+            return self.of_replies(connection, segment, (position, found), now);
         }
 
         // A limit of bytes can be reached in the middle of a request.
         let (limit, before) = (self.rule.filter.after_bytes, connection.sent);
-        connection.sent += data.len() as u64;
+        connection.sent += length as u64;
         let is_midway = (1..=limit).contains(&before) && connection.sent > limit && found.is_empty();
-        let begun = connection.conversation.last_open().filter(|_| is_midway).cloned();
+        let begun = connection.followed.conversation.last_open().filter(|_| is_midway).cloned();
+        let mut form = begun
+            .as_ref()
+            .filter(|it| it.request.protocol == Protocol::Http)
+            .map(|_| Form::Http1 { has_body: true });
         let begun = begun.map(|asked| Found { event: Event::Asked(asked), start: 0, end: 0 });
 
         for Found { event, start, .. } in found.into_iter().chain(begun) {
-            match event {
-                Event::Asked(asked) if self.rule.accepts(&asked.request, connection.sent) => {
+            match (event, form.take()) {
+                (Event::Replaceable(next, _), _) => form = Some(next),
+                (Event::Asked(asked), _) if self.rule.cannot_read(&asked.request) => {
+                    self.hits.push(Hit {
+                        spared: Some(Outcome::Hidden),
+                        ..self.hit(segment, Some(asked.request))
+                    });
+                }
+                (Event::Asked(asked), form) if self.rule.accepts(&asked.request, connection.sent) => {
                     let from = position.wrapping_add(start as u32);
-                    if let Some(verdict) = self.of_request(connection, segment, asked, (from, now)) {
+                    if let Some(verdict) = self.of_request(connection, segment, (asked, form), (from, now)) {
                         return verdict;
                     }
                 }
-                Event::Asked(_) => {}
-                Event::Whole(digest, bytes) => self.finish(connection, segment, Some(digest), bytes),
-                Event::Answered(answered) => drop(self.settle(connection, answered)),
+                (Event::Asked(_), _) => {}
+                (Event::Whole(digest, bytes), _) => self.finish(connection, segment, Some(digest), bytes),
+                (Event::Answered(answered), _) => drop(self.settle(connection, answered)),
             }
         }
         connection.withholding(segment, now)
@@ -288,43 +325,83 @@ impl Tamperer {
         &mut self,
         connection: &mut Connection,
         segment: Segment<'_>,
-        Asked { id, request, digest, races }: Asked,
+        (Asked { id, request, digest, races }, form): (Asked, Option<Form>),
         (from, now): (u32, Duration),
     ) -> Option<Verdict> {
-        let (tampering, is_counting) = (self.rule.tampering, self.selection.is_counting(&self.rule));
-        if matches!(tampering, Tampering::List | Tampering::Copy) {
-            let is_whole = request.protocol != Protocol::Http;
-            connection.unfinished = Some(request);
+        let (is_listing, is_counting) =
+            (self.rule.tampering == Tampering::List, self.selection.is_counting(&self.rule));
+        let chosen = if is_listing || self.rule.tampering == Tampering::Copy {
+            self.selection.counted = self.selection.counted.saturating_add(is_listing.into());
+            let (is_whole, hit) = (request.protocol != Protocol::Http, self.hit(segment, Some(request)));
+            let failure = self
+                .failures
+                .get(&hit.number)
+                .filter(|it| is_listing && it.0 != Tampering::Copy)
+                .map(|it| Hit { tampering: it.0, ..hit.clone() });
+            connection.unfinished = Some(hit);
             if is_whole {
                 self.finish(connection, segment, digest, None);
             }
-        } else if let Some(hit) = self.choose(segment, request) {
-            let (stage, verdict) = match tampering {
-                Tampering::LoseRequest => (Stage::Ended, Verdict::Reset),
-                Tampering::Status(status) => (Stage::Answered, Verdict::Answer(response(status))),
-                _ => (connection.stage, Verdict::Pass),
-            };
-            if verdict != Verdict::Pass {
+            failure
+        } else {
+            self.choose(segment, request)
+        };
+
+        match chosen {
+            Some(hit @ Hit { tampering: Tampering::LoseRequest, .. }) => {
                 self.hits.push(hit);
-                connection.stage = stage;
-                return Some(verdict);
+                connection.stage = Stage::Ended;
+                return Some(Verdict::Reset);
             }
-            connection.chosen.insert(id, hit);
+            Some(hit @ Hit { tampering: Tampering::Status(code), .. }) => {
+                // A server of HTTP/2 also sends what no request has caused, and that may be on its way.
+                let position = connection
+                    .followed
+                    .of_server
+                    .next()
+                    .filter(|_| connection.followed.conversation.is_multiplexed());
+                return self
+                    .answer(connection, hit, code, form)
+                    .map(|bytes| Verdict::Answer(position, bytes));
+            }
+            other => connection.chosen.extend(other.map(|hit| (id, hit))),
         }
 
         // Other data that is taken for the reply would be hit in its place, or would make the request count twice.
-        if races && (is_counting || tampering == Tampering::List || connection.chosen.contains_key(&id)) {
+        if races && (is_counting || is_listing || connection.chosen.contains_key(&id)) {
             connection.withheld = Some((from, now + WITHHOLDING));
-            connection.conversation.withhold(true);
+            connection.followed.conversation.withhold(true);
         }
         None
+    }
+
+    /// Returns the status for a chosen request. Without a form, that leaves its turn to the next.
+    fn answer(
+        &mut self,
+        connection: &mut Connection,
+        hit: Hit,
+        code: u16,
+        form: Option<Form>,
+    ) -> Option<Vec<u8>> {
+        let Some(form) = form else {
+            let is_hidden = connection.followed.conversation.is_multiplexed()
+                && connection.followed.conversation.is_joined;
+            self.hits
+                .push(Hit { spared: Some(if is_hidden { Outcome::Hidden } else { Outcome::Begun }), ..hit });
+            self.selection.give_back(1);
+            return None;
+        };
+        let status: &Status = self.failures.get(&hit.number).map_or(&self.rule.status, |it| &it.1);
+        self.hits.push(Hit { grpc: status.grpc_code(code, form), ..hit });
+        connection.stage = Stage::Answered;
+        Some(status.bytes(code, form))
     }
 
     /// Counts a request, and returns the hit if it is chosen.
     fn choose(&mut self, segment: Segment<'_>, request: Request) -> Option<Hit> {
         let doubt = (self.rule.filter.only_writes && request.is_opaque()).then_some(Doubt::MayBeRead);
         let is_chosen = self.selection.chooses(&self.rule, &request, segment.server.port(), &mut self.rng);
-        is_chosen.then(|| Hit { doubt, ..Hit::new(segment, Some(request), self.selection.counted) })
+        is_chosen.then(|| Hit { doubt, ..self.hit(segment, Some(request)) })
     }
 
     /// Lists or copies the unfinished request. One that is too long for a copy leaves its turn to the next.
@@ -335,21 +412,25 @@ impl Tamperer {
         digest: Option<u64>,
         bytes: Option<Vec<u8>>,
     ) {
-        let Some(request) = connection.unfinished.take() else { return };
-        if self.rule.tampering == Tampering::List {
-            self.selection.counted = self.selection.counted.saturating_add(1);
-            let number = self.selection.counted;
-            let digest =
-                digest.filter(|it| self.contents.len() < MAX_CONTENTS || self.contents.contains_key(it));
-            let same_as = digest.map(|digest| *self.contents.entry(digest).or_insert(number));
-            return self.hits.push(Hit { same_as, ..Hit::new(segment, Some(request), number) });
-        }
-
+        let Some(hit) = connection.unfinished.take() else { return };
         if let Some(place) = self.copies.iter().position(|copy| Some(copy) == bytes.as_ref()) {
             self.copies.swap_remove(place);
             return;
         }
-        match (self.choose(segment, request), bytes) {
+
+        let copied = if hit.tampering == Tampering::List {
+            let digest =
+                digest.filter(|it| self.contents.len() < MAX_CONTENTS || self.contents.contains_key(it));
+            let same_as = digest.map(|digest| *self.contents.entry(digest).or_insert(hit.number));
+            self.hits.push(Hit { same_as, ..hit.clone() });
+            self.failures
+                .get(&hit.number)
+                .filter(|it| it.0 == Tampering::Copy)
+                .map(|it| Hit { tampering: it.0, ..hit })
+        } else {
+            hit.request.and_then(|request| self.choose(segment, request))
+        };
+        match (copied, bytes) {
             (Some(hit), Some(copy)) => {
                 self.copies.push(copy.clone());
                 self.hits.push(Hit { copy, ..hit });
@@ -362,7 +443,7 @@ impl Tamperer {
     fn settle(&mut self, connection: &mut Connection, answered: Answered) -> Option<Hit> {
         let hit = connection.chosen.remove(&answered.id)?;
         // A delay holds back all that follows, and keeps nothing from being executed.
-        let is_delay = matches!(self.rule.tampering, Tampering::DelayReply(_));
+        let is_delay = matches!(hit.tampering, Tampering::DelayReply(_));
         match answered.outcome {
             _ if answered.was_read && self.rule.filter.only_writes => {}
             Outcome::Unknown(doubt) if !is_delay => return Some(Hit { doubt: Some(doubt), ..hit }),
@@ -378,37 +459,47 @@ impl Tamperer {
         &mut self,
         connection: &mut Connection,
         segment: Segment<'_>,
-        found: Vec<Found>,
+        (position, found): (u32, Vec<Found>),
         now: Duration,
     ) -> Verdict {
-        let mut first_end = None;
+        let (mut first, mut replaceable) = (None, None);
         for Found { event, end, .. } in found {
-            let Event::Answered(answered) = event else { continue };
-            if let Some(hit) = self.settle(connection, answered) {
+            let (before, hit) = match event {
+                Event::Replaceable(form, length) => (replaceable.replace((form, length)), None),
+                Event::Answered(answered) => (replaceable.take(), self.settle(connection, answered)),
+                _ => continue,
+            };
+            let Some(hit) = hit else { continue };
+
+            if let Tampering::LateStatus(code) = hit.tampering {
+                let start = |length: usize| {
+                    usize::try_from(distance(segment.position, position) + end as i64 - length as i64).ok()
+                };
+                let (form, kept) = before
+                    .and_then(|(form, length)| Some((form, segment.data.get(..start(length)?)?)))
+                    .unzip();
+                if let Some((bytes, kept)) = self.answer(connection, hit, code, form).zip(kept) {
+                    return Verdict::Replace([kept, &bytes].concat());
+                }
+            } else {
+                first.get_or_insert((end.min(segment.data.len()), hit.tampering));
                 self.hits.push(hit);
-                first_end.get_or_insert(end.min(segment.data.len()));
             }
         }
 
-        let (stage, verdict) = match (first_end, self.rule.tampering, connection.stage) {
-            (None, _, Stage::Delayed(until)) if now < until => return Verdict::Hold(until - now),
-            (None, ..) => return Verdict::Pass,
-            (_, Tampering::DelayReply(given), _) => {
+        let (stage, verdict) = match (first, connection.stage) {
+            (None, Stage::Delayed(until)) if now < until => return Verdict::Hold(until - now),
+            (None, _) => return Verdict::Pass,
+            (Some((_, Tampering::DelayReply(given))), _) => {
                 let drawn =
                     || Duration::from_millis(self.rng.pick(&USUAL_DELAYS_MS).copied().unwrap_or_default());
                 let delay = given.unwrap_or_else(drawn);
                 (Stage::Delayed(now + delay), Verdict::Hold(delay))
             }
-            (Some(end), Tampering::CutReply, _) => (Stage::Ended, Verdict::Cut(end / 2)),
+            (Some((end, Tampering::CutReply)), _) => (Stage::Ended, Verdict::Cut(end / 2)),
             _ => (Stage::Ended, Verdict::Reset),
         };
         connection.stage = stage;
         verdict
     }
-}
-
-/// Returns a response of HTTP with this status, which ends its connection.
-fn response(status: u16) -> Vec<u8> {
-    format!("HTTP/1.1 {status} Injected by Tribunal\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-        .into_bytes()
 }

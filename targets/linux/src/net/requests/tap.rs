@@ -95,7 +95,16 @@ fn handle(
         Verdict::Cut(length) => (TcpPacket { flags: FIN | ACK, data: &tcp.data[..*length], ..tcp }, None),
         Verdict::Shorten(length) => (TcpPacket { flags: ACK, data: &tcp.data[..*length], ..tcp }, None),
         Verdict::Absorb => (reset, Some(tcp.response(ACK, &[]))),
-        Verdict::Answer(bytes) => (reset, Some(tcp.response(FIN | ACK, bytes))),
+        Verdict::Answer(position, bytes) => (
+            reset,
+            Some(TcpPacket {
+                sequence: position.unwrap_or(tcp.acknowledged),
+                ..tcp.response(FIN | ACK, bytes)
+            }),
+        ),
+        Verdict::Replace(data) => {
+            (TcpPacket { flags: FIN | ACK, data, ..tcp }, Some(tcp.response(RST | ACK, &[])))
+        }
     };
 
     let (changed, response) = (changed.to_bytes(), response.map(TcpPacket::to_bytes));

@@ -30,7 +30,16 @@ fn server(parts: &[&[u8]]) -> Turn {
 
 fn rule(tampering: Tampering) -> Rule {
     let (flows, filter) = ([(CALLER, SERVER)].into(), Filter::default());
-    Rule { tampering, flows, port: Some(80), filter, nth: 1, share: (1000, 0), times: 1 }
+    Rule {
+        tampering,
+        status: Status::default(),
+        flows,
+        port: Some(80),
+        filter,
+        nth: 1,
+        share: (1000, 0),
+        times: 1,
+    }
 }
 
 fn writes() -> Rule {
@@ -515,7 +524,7 @@ fn a_copy_has_the_whole_request_and_is_not_copied_again() {
 fn the_body_of_a_request_that_gets_a_status_is_acknowledged() {
     let verdicts =
         play(&mut Tamperer::new(rule(Tampering::Status(503))), 1, &[caller(&[PUT]), caller(&[b"ab"])]);
-    assert!(matches!(verdicts[..], [Verdict::Answer(_), Verdict::Absorb]), "{verdicts:?}");
+    assert!(matches!(verdicts[..], [Verdict::Answer(..), Verdict::Absorb]), "{verdicts:?}");
 }
 
 #[test]

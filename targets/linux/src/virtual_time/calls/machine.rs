@@ -39,6 +39,8 @@ pub struct Machine {
     pub differences: BTreeSet<String>,
     /// What its program has used, if that is the rehearsal of a setup.
     pub footprint: Option<Footprint>,
+    /// Whether each device that a container has written to is one of its layers.
+    pub(super) layers: BTreeMap<u64, bool>,
     pub(super) async_io: AsyncIo,
     /// The files of disks that are mapped and could be made writable, by the beginnings of their mappings, with the ends.
     pub(super) protected: BTreeMap<(u64, FileId), u64>,
@@ -67,6 +69,7 @@ impl Machine {
             inexact: None,
             differences: BTreeSet::new(),
             footprint: None,
+            layers: BTreeMap::new(),
             async_io: AsyncIo::default(),
             protected: BTreeMap::new(),
         }

@@ -63,14 +63,20 @@ impl Shared {
                 Answer::Count(network.reset_connections(host, &others, accepted_only.then_some(port)))
             }
             Request::Tamper(number, rule) => {
-                network.tamperers.insert(number, Tamperer::new(rule));
+                let failures = std::mem::take(&mut network.failures);
+                network
+                    .tamperers
+                    .insert(number, Tamperer::new(rule).knowing(network.witness.as_ref(), failures));
                 Answer::Done
             }
             Request::TakeHits(number, ends) => {
                 let hits = network.tamperers.get_mut(&number).map(Tamperer::take_hits);
                 if ends {
-                    network.tamperers.remove(&number);
-                    network.release(None);
+                    let delays = network.tamperers.remove(&number).is_some_and(|it| it.delays());
+                    // Otherwise the packets that are held belong to a fault that stays.
+                    if delays || network.tamperers.is_empty() {
+                        network.release(None);
+                    }
                 }
                 Answer::Hits(hits.unwrap_or_default())
             }
@@ -93,6 +99,7 @@ impl Shared {
             }
             Request::TakeReached => Answer::Reached(std::mem::take(&mut self.crash_points.reached)),
             Request::MainPhase(lasts) => {
+                self.files.assertions.origin.get_or_insert(network.now);
                 self.places.set_main_phase(lasts);
                 Answer::Done
             }

@@ -17,7 +17,7 @@ pub use operations::Envelope;
 pub use socket::{Datagram, Role, Socket, SocketId};
 
 use crate::net::FrameCounts;
-use crate::net::requests::Tamperer;
+use crate::net::requests::{Failures, Tamperer, Witness};
 
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use crate::virtual_time::trace::channel::Channel;
@@ -49,6 +49,9 @@ pub struct Network {
     pub published: BTreeMap<u16, (Host, u16)>,
     /// The faults of requests and connections by their numbers, and the packets that they delay.
     pub tamperers: BTreeMap<u64, Tamperer>,
+    /// What such faults begin with, if there may be any.
+    pub witness: Option<Witness>,
+    pub failures: Failures,
     /// Whether a program has closed a descriptor since the last [`Network::collect`].
     pub may_have_closed: bool,
     held: Vec<Packet>,
@@ -115,6 +118,8 @@ impl Network {
             traced: VecDeque::new(),
             services: BTreeMap::new(),
             tamperers: BTreeMap::new(),
+            witness: None,
+            failures: Failures::new(),
             may_have_closed: false,
             held: Vec::new(),
             sockets: BTreeMap::new(),

@@ -12,18 +12,18 @@ const ABSORBED: u64 = 1 << 20;
 
 impl Network {
     /// Returns what goes on in place of a packet that arrives at a server or leaves it. Other packets stay as they are.
-    pub(super) fn tamper(&mut self, mut packet: Packet, is_arriving: bool) -> Option<Packet> {
-        let Body::Segment { caller, is_for_caller, segment } = &mut packet.body else { return Some(packet) };
+    pub(super) fn tamper(&mut self, packet: Packet, is_arriving: bool) -> Option<Packet> {
+        let Body::Segment { is_for_caller, segment, .. } = &packet.body else { return Some(packet) };
         let (SocketAddr::V4(from), SocketAddr::V4(to)) = (packet.from, packet.to) else {
             return Some(packet);
         };
-        let (id, is_for_server) = (*caller, !*is_for_caller);
+        let is_for_server = !*is_for_caller;
         let (caller, server) = if is_for_server { (from, to) } else { (to, from) };
         if is_for_server != is_arriving || server.port() == self.control_port {
             return Some(packet);
         }
 
-        let (kind, position, data) = match &*segment {
+        let (kind, position, data) = match segment {
             Segment::Syn | Segment::SynAck => (SegmentKind::Connect, 0, &[][..]),
             Segment::Reset => (SegmentKind::Reset, 0, &[][..]),
             Segment::Data { offset, bytes, is_last, .. } => {
@@ -32,12 +32,28 @@ impl Network {
             Segment::Ack { .. } | Segment::Probe => return Some(packet),
         };
         let seen = requests::Segment { caller, server, is_for_server, kind, position, data };
+        self.witness.iter_mut().for_each(|witness| witness.observe(seen));
         let mut verdicts =
             self.tamperers.values_mut().map(|it| it.decide(seen, Duration::from_nanos(self.now)));
 
-        let response = match (verdicts.find(|verdict| *verdict != Verdict::Pass), &mut *segment) {
-            (Some(Verdict::Drop), _) => return None,
-            (Some(Verdict::Hold(time)), _) => {
+        match verdicts.find(|verdict| *verdict != Verdict::Pass) {
+            Some(verdict) => self.apply(verdict, packet),
+            None => Some(packet),
+        }
+    }
+
+    fn apply(&mut self, verdict: Verdict, mut packet: Packet) -> Option<Packet> {
+        let Body::Segment { caller, is_for_caller, segment } = &mut packet.body else { return Some(packet) };
+        let (id, is_for_server, is_replaced) =
+            (*caller, !*is_for_caller, matches!(verdict, Verdict::Replace(_)));
+
+        let response = match (verdict, &mut *segment) {
+            (Verdict::Replace(new), Segment::Data { bytes, is_last, .. }) => {
+                (*bytes, *is_last) = (new, true);
+                Segment::Reset
+            }
+            (Verdict::Drop, _) => return None,
+            (Verdict::Hold(time), _) => {
                 self.held.push(packet);
                 self.plan(
                     (self.now + time.as_nanos() as u64).next_multiple_of(RESOLUTION),
@@ -45,25 +61,27 @@ impl Network {
                 );
                 return None;
             }
-            (Some(Verdict::Cut(length)), Segment::Data { bytes, is_last, .. }) => {
+            (Verdict::Cut(length), Segment::Data { bytes, is_last, .. }) => {
                 bytes.truncate(length);
                 *is_last = true;
                 return Some(packet);
             }
-            (Some(Verdict::Shorten(length)), Segment::Data { bytes, is_last, .. }) => {
+            (Verdict::Shorten(length), Segment::Data { bytes, is_last, .. }) => {
                 bytes.truncate(length);
                 *is_last = false;
                 return Some(packet);
             }
-            (Some(Verdict::Absorb), Segment::Data { offset, bytes, is_last, sent_at, .. }) => {
+            (Verdict::Absorb, Segment::Data { offset, bytes, is_last, sent_at, .. }) => {
                 let next = *offset + bytes.len() as u64 + u64::from(*is_last);
                 Segment::Ack { next, limit: next + ABSORBED, has_gap: false, echo: Some(*sent_at) }
             }
-            (Some(Verdict::Reset), _) => Segment::Reset,
-            (Some(Verdict::Answer(bytes)), _) => {
+            (Verdict::Reset, _) => Segment::Reset,
+            (Verdict::Answer(position, bytes), _) => {
                 let offset = self.socket(id).and_then(|socket| Some(socket.stream()?.connection.received()));
                 Segment::Data {
-                    offset: offset.unwrap_or(0),
+                    offset: offset.map_or(0, |got| {
+                        got + position.map_or(0, |it| u64::from(it.wrapping_sub(got as u32)))
+                    }),
                     bytes,
                     is_last: true,
                     sent_at: self.now,
@@ -73,7 +91,9 @@ impl Network {
             _ => return Some(packet),
         };
 
-        *segment = Segment::Reset;
+        if !is_replaced {
+            *segment = Segment::Reset;
+        }
         let body = Body::Segment { caller: id, is_for_caller: is_for_server, segment: response };
         let response =
             Packet { hosts: (packet.hosts.1, packet.hosts.0), from: packet.to, to: packet.from, body };

@@ -16,6 +16,7 @@ pub struct Files {
     /// The directory of each disk, with its device.
     roots: BTreeMap<Host, (PathBuf, u64)>,
     pub appearances: Appearances,
+    pub assertions: super::assertions::Assertions,
     /// Those of the deleted files of each disk, which a power cut may bring back, by their numbers there.
     deleted: BTreeMap<Host, BTreeMap<u64, Appearance>>,
     /// Draws how long syncs take.
@@ -25,7 +26,14 @@ pub struct Files {
 impl Files {
     pub fn new(rng: Rng) -> Files {
         let appearances = Appearances::new(rng.split("names").bits());
-        Files { disks: BTreeMap::new(), roots: BTreeMap::new(), appearances, deleted: BTreeMap::new(), rng }
+        Files {
+            disks: BTreeMap::new(),
+            roots: BTreeMap::new(),
+            appearances,
+            assertions: Default::default(),
+            deleted: BTreeMap::new(),
+            rng,
+        }
     }
 
     /// Lets a directory be the disk of a machine, in place of an earlier one. What it contains is durable.
@@ -149,7 +157,9 @@ impl Files {
         let subjects = change.subjects();
         subjects.iter().for_each(|file| self.appearances.touch(*file, time_of_day));
         if let Change::Create(place) = change {
-            self.appearances.create(id_of(&std::fs::symlink_metadata(&place.path)?), time_of_day);
+            let file = id_of(&std::fs::symlink_metadata(&place.path)?);
+            self.appearances.create(file, time_of_day);
+            self.assertions.note_file(file, place);
         }
 
         if let Some(file) = change.deleted()

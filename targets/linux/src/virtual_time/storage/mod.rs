@@ -1,6 +1,7 @@
 //! What outlasts the programs that change files: disks that can lose data, the virtual times of files, and crash points.
 
 mod appearances;
+mod assertions;
 mod crash_points;
 mod files;
 

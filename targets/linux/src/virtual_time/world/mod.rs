@@ -6,7 +6,7 @@ mod rehearsal;
 
 use super::calls::{Machine, Shared};
 use super::containers;
-use super::place_data::Survey;
+use super::place_data::{AssertionTimes, Survey};
 use super::places::{self, Places};
 use super::profile::Profile;
 use super::schedule::order::Delays;
@@ -118,6 +118,10 @@ impl World {
         world.shared.borrow_mut().places = Places::new(world.layout.watch.clone());
         world.start_program(CONTROLLER, ("controller".to_owned(), None), command, Vec::new())?;
         world.shared.borrow_mut().network.published = world.layout.containers.published.clone();
+        if let Some(failures) = world.layout.requests.clone() {
+            let network = &mut world.shared.borrow_mut().network;
+            (network.witness, network.failures) = (Some(Default::default()), failures);
+        }
         world.start_bystanders()?;
         Ok(world)
     }
@@ -182,6 +186,11 @@ impl World {
     /// Returns the places that the nodes have reached.
     pub fn survey(&self) -> Survey {
         self.shared.borrow().places.survey()
+    }
+
+    /// Returns when the files with assertions were written.
+    pub fn assertion_times(&self) -> AssertionTimes {
+        self.shared.borrow().files.assertions.times(&self.layout.run)
     }
 
     /// Sends a signal to the first process of the controller.
@@ -324,16 +333,13 @@ impl World {
         let pid = 100 + self.starts * 150 % 29_000;
         self.starts += 1;
 
-        let usual =
-            if host == CONTROLLER { &self.layout.controller_environment } else { &self.layout.environment };
-        let mut environment: BTreeMap<_, _> = usual.iter().cloned().collect();
-        environment.extend(variables.into_iter().chain([(VARIABLE.into(), "1".into())]));
-        let container = self.layout.containers.machines.get(&host);
-        let plan = container.map(serde_json::to_string).transpose().map_err(|error| error.to_string())?;
-        environment.extend(plan.map(|plan| (containers::VARIABLE.into(), plan.into())));
+        let (environment, container) =
+            (self.environment(host, variables)?, self.layout.containers.machines.get(&host));
         let (data, visible) = (self.layout.run.clone(), self.layout.visible.clone());
-        let program = Program { command, environment: environment.into_iter().collect(), data, visible, pid };
+        let program = Program { command, environment, data, visible, pid };
 
+        let released = self.shared.borrow_mut().files.disks.get_mut(&host).map(|disk| disk.release_layers());
+        released.transpose().map_err(|error| format!("cannot simulate its disk: {error}"))?;
         let has_disks = !self.shared.borrow().files.disks.is_empty() || host == CONTROLLER;
         let (is_rehearsal, is_first_program) =
             (self.main != CONTROLLER, !self.installations.contains_key(&host));
@@ -377,6 +383,29 @@ impl World {
             ..HostState::default()
         };
         Ok(pid as i32)
+    }
+
+    /// Returns all variables of a machine's program.
+    fn environment(
+        &self,
+        host: Host,
+        own: Vec<(OsString, OsString)>,
+    ) -> Result<Vec<(OsString, OsString)>, String> {
+        let usual =
+            if host == CONTROLLER { &self.layout.controller_environment } else { &self.layout.environment };
+        let mut all: BTreeMap<_, _> =
+            usual.iter().cloned().chain(own).chain([(VARIABLE.into(), "1".into())]).collect();
+
+        if let Some(container) = self.layout.containers.machines.get(&host) {
+            all.insert(
+                containers::VARIABLE.into(),
+                serde_json::to_string(container).map_err(|error| error.to_string())?.into(),
+            );
+            // The processes of a definition inherit those of their image.
+            let inherited = container.environment.iter().filter(|_| container.command.is_empty());
+            all.extend(inherited.map(|(name, value)| (name.into(), value.into())));
+        }
+        Ok(all.into_iter().collect())
     }
 
     /// Kills what is left of the program of a machine, which has ended with this status of wait(2).
@@ -463,7 +492,7 @@ impl World {
             libc::SIGKILL => self.end_program(host, libc::SIGKILL),
             libc::SIGSTOP | libc::SIGCONT => self.wake(host).is_paused = signal == libc::SIGSTOP,
             // An engine signals only the entry point.
-            _ if self.layout.containers.machines.contains_key(&host) => {
+            _ if self.layout.containers.machines.get(&host).is_some_and(|it| !it.command.is_empty()) => {
                 self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal_first(signal));
             }
             _ => self.wake(host).sandbox.iter_mut().for_each(|sandbox| sandbox.signal(signal)),

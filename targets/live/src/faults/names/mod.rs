@@ -44,14 +44,14 @@ fn inject(injector: &Arc<Injector>, open: OpenFault) -> PendingResult {
     let cluster = &injector.cluster;
     let lookups = if cluster.hosts.has_name_server() {
         let number = new_number();
-        let request = NamespaceRequest::DisturbNames { number, fault, nodes: open.nodes };
+        let request = NamespaceRequest::DisturbNames { number, fault, nodes: open.nodes.clone() };
         in_namespaces(cluster, request).map(|()| (Lookups::Tapped(number), None))
     } else {
         let server = NameServer::start(cluster, &open.nodes, fault).map(Mutex::new).map(Arc::new);
         server.map(|server| (Lookups::Served(Arc::downgrade(&server)), Some(server)))
     };
     match lookups {
-        Ok((lookups, server)) => lasting::begin(injector, &open.kind, server, |hits| {
+        Ok((lookups, server)) => lasting::begin(injector, &open, server, |hits| {
             follow(Arc::clone(injector), (lookups, fault), hits)
         }),
         Err(why) => at_once(FaultResult::Skipped(why)),

@@ -42,3 +42,4 @@ pub use resources::DockerResources;
 pub use selinux::selinux_args;
 pub use undo_log::{ContainerChanges, UndoLog, revert_for};
 pub use unpacked::cache::clean as clean_images;
+pub use unpacked::unpack_any;

@@ -4,6 +4,7 @@
 //! Containers learn each other's states from files in their directories.
 
 mod account;
+pub mod commands;
 mod root;
 
 use super::{
@@ -12,8 +13,8 @@ use super::{
 use crate::command;
 use account::Account;
 use linux::clock::ClockObserver;
-use linux::virtual_time::containers::{Condition, Container, RESTARTED, Restart};
-use linux::virtual_time::internal::{RUN, address_of};
+use linux::virtual_time::containers::{Condition, Container, RESTARTED, Restart, VARIABLE};
+use linux::virtual_time::internal::{RUN, address_of, is_inside};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use node::Lease;
@@ -41,9 +42,19 @@ const WAIT_FOR_PORT_OF_IMAGE: Duration = Duration::from_secs(15);
 /// The first and the longest pause before a restart.
 const RESTART_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(5)];
 
+/// Returns the [`Container`] as JSON, if this process is to run one.
+pub fn plan() -> Option<String> {
+    std::env::var(VARIABLE).ok().filter(|_| is_inside())
+}
+
 /// Runs a container to its end, and returns its exit code. `node` is its [`NodeSpec`], unless it is a bystander.
-pub fn run(plan: &str, node: &str) -> Result<u8, String> {
+/// One without an entry point calls `run_processes` in its image.
+pub fn run(plan: &str, node: &str, run_processes: impl FnOnce() -> Result<u8, String>) -> Result<u8, String> {
     let mut container: Container = serde_json::from_str(plan).map_err(|error| error.to_string())?;
+    if container.command.is_empty() {
+        return Root::enter(&container).and_then(|_root| run_processes());
+    }
+
     let node = (!container.is_bystander).then(|| serde_json::from_str::<NodeSpec>(node));
     let node = node.transpose().map_err(|error| error.to_string())?;
     if let Some(clients) = node.as_ref().and_then(|it| it.variables.address(&it.client_port)) {
@@ -53,7 +64,10 @@ pub fn run(plan: &str, node: &str) -> Result<u8, String> {
     let (ready, is_ready) = mpsc::channel();
     let exited = Path::new(RUN).join(&container.directory).join(EXITED);
     let inside = thread::spawn(move || {
-        let ended = Runner::enter(&container).and_then(|runner| runner.run(&ready));
+        let ended = Runner::enter(container.clone()).map(Arc::new).and_then(|runner| {
+            commands::serve(&runner)?;
+            runner.run(&ready)
+        });
         ended.map_err(|why| format!("{}: {why}", container.name))
     });
     if let Some((node, pid)) = node.zip(is_ready.recv().ok()) {
@@ -96,23 +110,23 @@ fn await_dependencies(container: &Container) -> Result<(), String> {
 }
 
 /// The thread inside the image.
-struct Runner<'r> {
-    container: &'r Container,
+struct Runner {
+    container: Container,
     root: Root,
     account: Account,
     stop: Arc<AtomicBool>,
 }
 
-impl Runner<'_> {
-    fn enter(container: &Container) -> Result<Runner<'_>, Box<dyn Error>> {
-        await_dependencies(container)?;
+impl Runner {
+    fn enter(container: Container) -> Result<Runner, Box<dyn Error>> {
+        await_dependencies(&container)?;
         let stop = Arc::default();
         signal_hook::flag::register(SIGTERM, Arc::clone(&stop))?;
 
-        let root = Root::enter(container)?;
+        let root = Root::enter(&container)?;
         let [users, groups] =
             ["/etc/passwd", "/etc/group"].map(|it| fs::read_to_string(it).unwrap_or_default());
-        Ok(Runner { container, root, account: Account::find(&container.user, &users, &groups)?, stop })
+        Ok(Runner { account: Account::find(&container.user, &users, &groups)?, container, root, stop })
     }
 
     /// Runs the entry point as often as the restart policy says. `ready` gets its process id.
@@ -174,7 +188,7 @@ impl Runner<'_> {
 
     fn command(&self, words: &[String]) -> Result<Command, String> {
         let mut command = command::prepare(words, &self.container.working_directory)?;
-        command.env_clear().env("HOME", &self.account.home).envs(self.root.environment(self.container));
+        command.env_clear().env("HOME", &self.account.home).envs(self.root.environment(&self.container));
         command.uid(self.account.user).gid(self.account.group);
         Ok(command)
     }
@@ -196,7 +210,7 @@ impl Runner<'_> {
     /// Returns why it is not ready at this age, and when to look again. Ports come first, because entry points often
     /// run a temporary server without one, which passes the health check.
     fn probe(&self, age: Duration) -> Result<(), (String, Duration)> {
-        let Container { ports, ports_of_image, health_check, .. } = self.container;
+        let Container { ports, ports_of_image, health_check, .. } = &self.container;
         let ports = if ports.is_empty() && age < WAIT_FOR_PORT_OF_IMAGE { ports_of_image } else { ports };
         let is_open = |port: &u16| {
             TcpStream::connect((Ipv4Addr::LOCALHOST, *port))

@@ -1,7 +1,7 @@
 //! Makes an image the root of the calling thread, with a layer for its changes, and with its mounts.
 
-use super::super::ASSERTIONS_FOLDER;
-use linux::virtual_time::containers::{Container, Mount, SOURCES, forbid_mounts};
+use super::super::{ASSERTIONS_FOLDER, assertions};
+use linux::virtual_time::containers::{Container, LAYER, Mount, SOURCES, forbid_mounts};
 use linux::virtual_time::internal::{HOME, HOOKS, RUN};
 use nix::mount::MsFlags;
 use nix::sched::{CloneFlags, unshare};
@@ -125,10 +125,13 @@ impl Root {
         fs::write(path_of(&self.own).join(name), "")
     }
 
-    /// Returns a file for the assertions of one start: some libraries empty the file that they get.
+    /// Returns that directory.
+    pub fn directory(&self) -> PathBuf {
+        path_of(&self.own)
+    }
+
     pub fn new_assertions_file(&self) -> io::Result<PathBuf> {
-        let file = Path::new(ASSERTIONS).join(format!("{}.jsonl", fs::read_dir(ASSERTIONS)?.count() + 1));
-        fs::write(&file, "").map(|()| file)
+        assertions::new_file(Path::new(ASSERTIONS), "")
     }
 
     /// Returns the variables of a container, with those that follow from its files.
@@ -165,7 +168,7 @@ fn overlay(source: &Path, layer: &Path, path: &Path) -> io::Result<()> {
 
     let [lower, upper, work] = [source, &upper, &work].map(Path::display);
     let options = format!("lowerdir={lower},upperdir={upper},workdir={work},userxattr,index=off,xino=off");
-    mount(Path::new("overlay"), path, MsFlags::empty(), &options)
+    Ok(nix::mount::mount(Some(LAYER), path, Some("overlay"), MsFlags::empty(), Some(&*options))?)
 }
 
 fn make_read_only(path: &Path) -> io::Result<()> {

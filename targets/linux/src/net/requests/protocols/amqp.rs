@@ -69,14 +69,14 @@ const FRAMES: Framing = Framing {
     },
 };
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Amqp {
     of_caller: Frame,
     of_server: Frame,
     channels: BTreeMap<u16, Channel>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Channel {
     confirms: Confirms,
     /// The requests without a reply, each with the method that answers it.

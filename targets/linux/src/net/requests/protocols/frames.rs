@@ -13,7 +13,7 @@ pub(super) struct Framing {
 }
 
 /// A message, or the part of it that has arrived.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Frame {
     pub header: Vec<u8>,
     /// The beginning of what follows the header.
@@ -74,7 +74,7 @@ pub(super) fn take_short<'d>(data: &mut &'d [u8]) -> Option<&'d [u8]> {
 }
 
 /// The part of a line that has arrived.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Line(Vec<u8>);
 
 impl Line {

@@ -1,19 +1,20 @@
 //! HTTP/1.0 and 1.1 (RFC 9112). The head of the final response shows the outcome of a request.
 
 use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
+use super::super::status::Form;
 use super::frames::{Line, take};
 use super::{Event, FULL_SEGMENT, Id, Log, Opaque, Reader, Switch, is_among};
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hasher};
 
-const READS: &str = "GET HEAD OPTIONS TRACE PROPFIND REPORT SEARCH QUERY";
+pub(super) const READS: &str = "GET HEAD OPTIONS TRACE PROPFIND REPORT SEARCH QUERY";
 /// The headers that differ even between repetitions of a request.
 const VOLATILE: &str =
     "date traceparent tracestate b3 x-b3-traceid x-b3-spanid x-request-id sentry-trace baggage";
 /// The largest request whose bytes are kept.
 const LONGEST_COPY: usize = 128 << 10;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Http {
     request: Message,
     /// The bytes of the request so far.
@@ -24,11 +25,13 @@ struct Http {
 }
 
 /// The state of the message that is being read.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Message {
     line: Line,
     /// Its first line.
     start: String,
+    /// The number of bytes in the head so far.
+    length: usize,
     part: Part,
     /// The part that follows the head, as far as the headers have announced it.
     announced: Option<Part>,
@@ -77,7 +80,7 @@ fn request_of(line: &str) -> Option<Request> {
 }
 
 /// `is_whole` is whether the caller has sent all of the request.
-fn outcome(status: u16, is_whole: bool) -> Outcome {
+pub(super) fn outcome(status: u16, is_whole: bool) -> Outcome {
     match status {
         // The caller is to switch the protocol, to log in, or to send the request again or elsewhere.
         101 | 307 | 308 | 401 | 407 | 408 | 413 | 417 | 421 | 425 | 426 | 429 | 503 => Outcome::Refused,
@@ -90,7 +93,9 @@ fn outcome(status: u16, is_whole: bool) -> Outcome {
 impl Message {
     /// Reads a line of the head. Returns whether that was its last.
     fn read_head(&mut self, data: &mut &[u8]) -> Result<bool, Switch> {
-        let Some(line) = self.line.read(data)? else { return Ok(false) };
+        let (before, line) = (data.len(), self.line.read(data)?);
+        self.length += before - data.len();
+        let Some(line) = line else { return Ok(false) };
         if self.start.is_empty() {
             self.content.write(line.as_bytes());
             self.start = line;
@@ -138,8 +143,8 @@ impl Message {
 }
 
 impl Http {
-    /// Handles the end of the head of a response.
-    fn respond(&mut self, log: &mut Log) -> Result<(), Switch> {
+    /// Handles the end of the head of a response, and reads what there is of its body.
+    fn respond(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         let status = self.response.start.strip_prefix("HTTP/1.").and_then(|rest| rest.get(2..5));
         let status: u16 = status.and_then(|digits| digits.parse().ok()).ok_or(Switch::Lost)?;
         // `100 Continue` and its like precede the response.
@@ -149,13 +154,18 @@ impl Http {
         }
 
         let (id, method) = self.waiting.pop_front().ok_or(Switch::Lost)?;
-        log.answer(id, outcome(status, self.request.part == Part::Head || !self.waiting.is_empty()));
-        self.response.part = match status {
-            101 => return Err(Switch::To(Box::<Opaque>::default())),
-            _ if method == "HEAD" || [204, 304].contains(&status) => Part::Done,
-            _ => self.response.announced.unwrap_or(Part::Body(usize::MAX)),
+        self.response.part = match method == "HEAD" || [101, 204, 304].contains(&status) {
+            true => Part::Done,
+            false => self.response.announced.unwrap_or(Part::Body(usize::MAX)),
         };
-        Ok(())
+        let (before, read) = (data.len(), self.response.read_body(data));
+
+        log.events.push(Event::Replaceable(
+            Form::Http1 { has_body: method != "HEAD" },
+            self.response.length + before - data.len(),
+        ));
+        log.answer(id, outcome(status, self.request.part == Part::Head || !self.waiting.is_empty()));
+        if status == 101 { Err(Switch::To(Box::<Opaque>::default())) } else { read }
     }
 }
 
@@ -168,6 +178,7 @@ impl Reader for Http {
         } else if self.request.read_head(data)? {
             let request = request_of(&self.request.start).ok_or(Switch::Lost)?;
             let method = request.verb.clone();
+            log.events.push(Event::Replaceable(Form::Http1 { has_body: method != "HEAD" }, 0));
             self.waiting.push_back((log.ask(request, None), method));
             self.request.part = self.request.announced.unwrap_or(Part::Done);
         }
@@ -184,7 +195,7 @@ impl Reader for Http {
 
     fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         if self.response.part == Part::Head && self.response.read_head(data)? {
-            self.respond(log)?;
+            self.respond(data, log)?;
         }
         if !self.response.start.is_empty() && !self.response.start.starts_with("HTTP/1.") {
             return Err(Switch::Lost);

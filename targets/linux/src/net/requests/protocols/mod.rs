@@ -4,7 +4,9 @@
 
 mod amqp;
 mod frames;
+mod hpack;
 mod http;
+mod http2;
 mod mysql;
 mod opaque;
 mod postgres;
@@ -15,6 +17,7 @@ mod tls;
 pub(super) use opaque::Opaque;
 
 use super::request::{Outcome, Request};
+use super::status::Form;
 use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -25,7 +28,7 @@ const FULL_SEGMENT: usize = 500;
 pub(super) type Id = u64;
 
 /// Follows a connection in one protocol. Each call takes at least one byte, and at most one message, from the front of `data`.
-pub(super) trait Reader: Debug + Send {
+pub(super) trait Reader: Debug + Send + Duplicate {
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch>;
 
     fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch>;
@@ -33,9 +36,35 @@ pub(super) trait Reader: Debug + Send {
     /// Notes whether the last request is being kept from the server. See [`Asked::races`].
     fn withhold(&mut self, _is_withheld: bool) {}
 
+    /// Returns whether later requests are understood better if all earlier ones were read.
+    fn needs_past(&self) -> bool {
+        false
+    }
+
+    /// Returns whether each reply names its request, so that their order does not matter.
+    fn is_multiplexed(&self) -> bool {
+        false
+    }
+
     /// Returns whether [`detect`] should examine the caller's next data.
     fn is_guess(&self) -> bool {
         false
+    }
+}
+
+pub(super) trait Duplicate {
+    fn duplicate(&self) -> Box<dyn Reader>;
+}
+
+impl<R: Reader + Clone + 'static> Duplicate for R {
+    fn duplicate(&self) -> Box<dyn Reader> {
+        Box::new(self.clone())
+    }
+}
+
+impl Clone for Box<dyn Reader> {
+    fn clone(&self) -> Self {
+        self.duplicate()
     }
 }
 
@@ -49,8 +78,10 @@ pub(super) enum Switch {
 }
 
 /// What a reader has found.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Event {
+    /// The request of the next event can get a status in this form, in place of so many of the last bytes of the server.
+    Replaceable(Form, usize),
     Asked(Asked),
     /// The last request of HTTP is complete: the digest of its content, and its bytes unless they are too many.
     Whole(u64, Option<Vec<u8>>),
@@ -79,7 +110,7 @@ pub(super) struct Answered {
 }
 
 /// Collects the events of a connection.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Log {
     pub events: Vec<Event>,
     last_id: Id,
@@ -103,7 +134,15 @@ impl Log {
 
 /// Returns the reader for the protocol with which this data of a caller begins.
 pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
-    let detectors = [http::detect, tls::detect, amqp::detect, postgres::detect, mysql::detect, redis::detect];
+    let detectors = [
+        http::detect,
+        http2::detect,
+        tls::detect,
+        amqp::detect,
+        postgres::detect,
+        mysql::detect,
+        redis::detect,
+    ];
     detectors.into_iter().find_map(|detect| detect(data))
 }
 

@@ -39,7 +39,7 @@ const PACKETS: Framing = Framing {
     length: |header| Some(u32::from_le_bytes([header[0], header[1], header[2], 0]) as usize),
 };
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct MySql {
     of_caller: Frame,
     of_server: Frame,
@@ -54,7 +54,7 @@ struct MySql {
     reply: Option<Reply>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Command {
     /// The sequence number with which its reply begins.
     sequence: u8,
@@ -64,7 +64,7 @@ struct Command {
     prepares: Option<Request>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Reply {
     /// The number of results that have ended, and whether one of them had no rows.
     results: usize,
@@ -186,6 +186,10 @@ impl MySql {
 }
 
 impl Reader for MySql {
+    fn needs_past(&self) -> bool {
+        true
+    }
+
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         let Some(packet) = self.of_caller.read(data, PACKETS, sql::LONGEST_TEXT)? else { return Ok(()) };
 

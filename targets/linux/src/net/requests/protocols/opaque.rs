@@ -3,7 +3,7 @@
 use super::super::request::{Doubt, Outcome, Protocol, Request};
 use super::{Id, Log, Reader, Switch};
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct Opaque {
     asking: Option<Id>,
 }

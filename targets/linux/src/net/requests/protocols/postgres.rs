@@ -31,7 +31,7 @@ const OF_CALLER: Framing = Framing { header: 5, length: |header| length(header, 
 const OF_SERVER: Framing =
     Framing { header: 5, length: |header| length(header, b"123ACDEGHIKNRSTVWZcdnstv") };
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Postgres {
     phase: Phase,
     of_caller: Frame,
@@ -50,7 +50,7 @@ struct Postgres {
     is_in_transaction: bool,
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
 enum Phase {
     Startup,
     /// The server answers with one byte whether it encrypts.
@@ -60,7 +60,7 @@ enum Phase {
 }
 
 /// A message of the caller that the server has yet to answer.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Waiting {
     /// A Query with its statements; without any, also a Sync or a login. The server answers it with ReadyForQuery.
     Ready(Vec<(Id, Request)>),
@@ -194,6 +194,10 @@ impl Postgres {
 }
 
 impl Reader for Postgres {
+    fn needs_past(&self) -> bool {
+        true
+    }
+
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         if self.phase == Phase::Messages {
             if let Some(message) = self.of_caller.read(data, OF_CALLER, sql::LONGEST_TEXT)? {

@@ -16,7 +16,7 @@ const READS: &str = "BITCOUNT CLUSTER DBSIZE DISCARD DUMP EVALSHA_RO EVAL_RO EXI
 const SUBSCRIPTIONS: &str = "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE UNSUBSCRIBE PUNSUBSCRIBE SUNSUBSCRIBE";
 const LONGEST_WORD: usize = 32;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Redis {
     command: Value,
     reply: Value,
@@ -31,7 +31,7 @@ struct Redis {
 }
 
 /// A value with all that is nested in it, or the part that has arrived.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 struct Value {
     line: Line,
     /// Its first line, and the beginnings of its first two strings.

@@ -45,7 +45,7 @@ pub(super) enum Inner {
     MySql,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(super) struct Tls {
     of_caller: Frame,
     of_server: Frame,
@@ -195,6 +195,10 @@ impl Tls {
 }
 
 impl Reader for Tls {
+    fn needs_past(&self) -> bool {
+        true
+    }
+
     fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
         let kept = if self.overhead.is_none() { 16 << 10 } else { 0 };
         let Some(record) = self.of_caller.read(data, RECORDS, kept)? else { return Ok(()) };

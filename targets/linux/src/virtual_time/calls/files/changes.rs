@@ -2,13 +2,15 @@
 
 use super::paths::path_of;
 use super::syncs;
-use crate::disk::internal::Change;
+use crate::disk::internal::{Change, Mirror};
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
+use crate::virtual_time::containers::LAYER;
 use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Waiting;
 use history::internal::Access;
-use std::fs::Metadata;
-use std::io::Seek;
+use std::fs::{self, Metadata};
+use std::io::{self, Seek};
+use std::os::fd::AsRawFd;
 
 /// The arguments of a call that writes to a file.
 pub(in super::super) struct FileWrite<'f> {
@@ -27,6 +29,9 @@ impl Call<'_> {
         mut change: Change,
         execute: impl FnOnce(&Self) -> Result<u64, i32>,
     ) -> Result<u64, i32> {
+        let disk = self.shared.files.disks.get_mut(&self.machine.host);
+        disk.map_or(Ok(()), |disk| disk.release_renamed(&change))
+            .map_err(|error| self.give_up("simulate its disk", &error))?;
         self.shared.files.refusal(self.machine.host, &change).map_or(Ok(()), Err)?;
         let result = execute(self)?;
         if let Change::Write { range, .. } = &mut change {
@@ -36,6 +41,32 @@ impl Call<'_> {
         let recorded =
             self.shared.files.record(&change, self.shared.network.now, self.scheduler.time_of_day());
         recorded.map(|()| result).map_err(|error| self.give_up("simulate its disk", &error))
+    }
+
+    /// Lets the disk of a container `act` on a file, if that is in one of its layers.
+    pub(super) fn in_layer(
+        &mut self,
+        file: &Descriptor,
+        act: impl FnOnce(&mut Mirror) -> io::Result<()>,
+    ) -> Result<(), i32> {
+        let (host, tracee) = (self.machine.host, self.tracee.0);
+        let is_layer = || {
+            let about = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.file.as_raw_fd())).ok()?;
+            let id = about.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
+            let mounts = fs::read_to_string(format!("/proc/{tracee}/mountinfo")).ok()?;
+            Some(
+                mounts
+                    .lines()
+                    .find(|line| line.split(' ').next() == Some(id))?
+                    .contains(&format!(" - overlay {LAYER} ")),
+            )
+        };
+        let has_disk = self.machine.profile.has_users && self.shared.files.disks.contains_key(&host);
+        if !has_disk || !*self.machine.layers.entry(file.id.0).or_insert_with(|| is_layer() == Some(true)) {
+            return Ok(());
+        }
+        let done = self.shared.files.disk_at(host, self.shared.network.now).and_then(act);
+        done.map_err(|error| self.give_up("simulate its disk", &error))
     }
 
     /// Executes a call that makes this change. Without one it changes nothing, or fails.
@@ -71,6 +102,11 @@ impl FileWrite<'_> {
 
 /// Handles a call that writes bytes of the program's memory.
 pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>) -> Outcome {
+    call.shared.files.assertions.note_write(write.file.id, &write.file.file, call.shared.network.now);
+    if call.shared.files.disk_of(write.file.id).is_none() {
+        call.in_layer(write.file, |disk| disk.adopt_of_layer(&path_of(&write.file.file)))?;
+    }
+
     // Without a disk, the end of the call need not be awaited.
     if call.shared.files.disk_of(write.file.id).is_none() && write.sync(write.file.flags()).is_none() {
         call.shared.files.appearances.touch(write.file.id, call.scheduler.time_of_day());

@@ -18,6 +18,9 @@ pub fn mmap(
         return Ok(Step::Execute);
     }
     let (descriptor, address) = (call.descriptor(number)?, call.execute()?);
+    if is_shared {
+        call.in_layer(&descriptor, |disk| disk.release_mapped(descriptor.id))?;
+    }
 
     if !is_shared {
         instructions::prepare(call.tracee, address..address + length, offset, &descriptor.file);

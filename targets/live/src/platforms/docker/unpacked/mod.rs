@@ -86,6 +86,16 @@ impl Image {
     }
 }
 
+/// Reads a file as an archive of images and as a layer, and unpacks it into a directory. It exists for the fuzzer.
+///
+/// # Errors
+/// If it is no layer.
+pub fn unpack_any(file: &Path, to: &Path) -> io::Result<()> {
+    let _refused = Archive::open(file)
+        .and_then(|archive| archive.find(None)?.map_or(Ok(()), |it| archive.unpack(&it, to)));
+    layer::apply(std::fs::File::open(file)?, to).map(drop)
+}
+
 fn require_platform(system: &Value, processor: &Value) -> io::Result<()> {
     match system == "linux" && processor == "amd64" {
         true => Ok(()),

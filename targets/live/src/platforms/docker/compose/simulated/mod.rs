@@ -9,11 +9,12 @@ use super::json::{fields, items, remove, text};
 use crate::platforms::docker::unpacked::{ENGINE_TIMEOUT, Image};
 use crate::platforms::docker::{Engine, pull_if_missing};
 use cluster::Roles;
-use linux::virtual_time::containers::{Condition, Container, Containers};
-use linux::virtual_time::internal::address_of;
+use linux::virtual_time::containers::{Condition, Container, Containers, Mount};
+use linux::virtual_time::internal::{PROJECT, RUN, address_of};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
+use std::path::Path;
 
 /// How many containers a project may have.
 const MAX_CONTAINERS: usize = 199;
@@ -98,6 +99,46 @@ impl SimulatedProject {
             all.machines.insert(container.host, container);
         }
         Ok((all, notes))
+    }
+
+    /// Returns so many machines on which the processes of a definition in the directory `home` run in an image.
+    ///
+    /// # Errors
+    /// If the image is missing or damaged.
+    pub fn of_definition(
+        engine_command: &str,
+        name: &str,
+        home: Option<&Path>,
+        nodes: u16,
+    ) -> Result<Containers, String> {
+        let engine = Engine::new(engine_command);
+        let of_engine = || {
+            Image::of_engine(&engine, name, || pull_if_missing(&engine, name).map_err(|it| it.to_string()))
+        };
+        let image = Image::of_archives(name)?.map_or_else(of_engine, Ok)?;
+
+        let mounts = [(RUN, Mount::Volume(".".into(), false))]
+            .into_iter()
+            .chain(home.map(|_| (PROJECT, Mount::Bind(1))));
+        let common = Container {
+            environment: process::environment(&image.config),
+            sources: [image.files].into_iter().chain(home.map(Path::to_owned)).collect(),
+            mounts: mounts.map(|(path, mount)| (path.into(), (mount, false))).collect(),
+            working_directory: linux::virtual_time::internal::HOME.into(),
+            ..Container::default()
+        };
+        let machine = |host| {
+            (
+                host,
+                Container {
+                    host,
+                    name: format!("n{host}"),
+                    directory: format!("nodes/n{host}").into(),
+                    ..common.clone()
+                },
+            )
+        };
+        Ok(Containers { machines: (1..=nodes).map(machine).collect(), ..Containers::default() })
     }
 
     fn service(&self, container: &Container) -> &Value {

@@ -33,12 +33,7 @@ pub fn describe(container: &mut Container, service: &Value, image: &Value) -> Re
         return Err("neither it nor its image has a `command`".to_owned());
     }
 
-    let of_image = items(&image["Env"]).filter_map(|it| it.as_str()?.split_once('='));
-    container.environment = [("PATH", PATH)]
-        .into_iter()
-        .chain(of_image)
-        .map(|(name, it)| (name.to_owned(), it.to_owned()))
-        .collect();
+    container.environment = environment(image);
     for (name, value) in fields(&service["environment"]) {
         match value {
             Value::Null => container.environment.remove(name),
@@ -56,6 +51,11 @@ pub fn describe(container: &mut Container, service: &Value, image: &Value) -> Re
     let grace = duration(&service["stop_grace_period"]).unwrap_or(GRACE);
     container.stop = (signal(either("stop_signal", "StopSignal").unwrap_or("TERM"))? as i32, grace);
     Ok(())
+}
+
+pub fn environment(image: &Value) -> std::collections::BTreeMap<String, String> {
+    let own = items(&image["Env"]).filter_map(|it| it.as_str()?.split_once('='));
+    [("PATH", PATH)].into_iter().chain(own).map(|(name, it)| (name.to_owned(), it.to_owned())).collect()
 }
 
 fn health_check(own: &Value, of_image: &Value) -> Option<(Vec<String>, Duration)> {

@@ -1,0 +1,135 @@
+//! The test commands that containers have, and which of them may run together.
+
+use history::Rng;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// How many drivers run at a time, at most.
+const MAX_PARALLEL: usize = 4;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    First,
+    Parallel,
+    Serial,
+    Singleton,
+    Anytime,
+    Eventually,
+    Finally,
+}
+
+const PREFIXES: [(&str, Kind); 7] = [
+    ("first_", Kind::First),
+    ("parallel_driver_", Kind::Parallel),
+    ("serial_driver_", Kind::Serial),
+    ("singleton_driver_", Kind::Singleton),
+    ("anytime_", Kind::Anytime),
+    ("eventually_", Kind::Eventually),
+    ("finally_", Kind::Finally),
+];
+const DRIVERS: [Kind; 3] = [Kind::Parallel, Kind::Serial, Kind::Singleton];
+
+#[derive(Debug, Clone)]
+pub struct Command {
+    pub kind: Kind,
+    /// `TEMPLATE/FILE`.
+    pub name: String,
+    /// The folder through which its container takes commands.
+    pub folder: PathBuf,
+}
+
+/// The commands of one run.
+pub struct Template {
+    commands: Vec<Command>,
+    /// The next driver, which may have to wait for others.
+    next: Option<Command>,
+    pub rng: Rng,
+}
+
+impl Template {
+    /// Chooses a template among these files, each with its name and folder.
+    pub fn choose(mut files: Vec<(String, PathBuf)>, mut rng: Rng) -> Result<Template, String> {
+        let mut templates = BTreeMap::<String, Vec<Command>>::new();
+        files.sort();
+        for (name, folder) in files {
+            let (template, file) = name.split_once('/').unwrap_or_default();
+            match PREFIXES.into_iter().find(|(prefix, _)| file.starts_with(prefix)) {
+                _ if template.starts_with("helper_") || file.starts_with("helper_") => {}
+                Some((_, kind)) => {
+                    templates.entry(template.to_owned()).or_default().push(Command { kind, name, folder })
+                }
+                None => tracing::warn!("{name} is not run: give it the prefix of a test command, or helper_"),
+            }
+        }
+
+        let is_work = |it: &Command| DRIVERS.contains(&it.kind) || it.kind == Kind::Anytime;
+        if let Some((name, _)) = templates.iter().find(|(_, commands)| !commands.iter().any(is_work)) {
+            return Err(format!("the template {name} has no driver; add one, such as parallel_driver_NAME"));
+        }
+        let commands = rng.pick(&Vec::from_iter(templates.into_values())).cloned();
+        let commands = commands
+            .ok_or("no container has one; add /opt/antithesis/test/v1/TEMPLATE/parallel_driver_NAME")?;
+        let mut template = Template { commands, next: None, rng };
+        template.next = template.draw(&DRIVERS);
+        Ok(template)
+    }
+
+    pub fn draw(&mut self, kinds: &[Kind]) -> Option<Command> {
+        self.rng
+            .pick(&Vec::from_iter(self.commands.iter().filter(|it| kinds.contains(&it.kind))))
+            .copied()
+            .cloned()
+    }
+
+    /// Returns some commands that may begin while those of these kinds run.
+    pub fn due(&mut self, mut running: Vec<Kind>) -> Vec<Command> {
+        let is_watched = running.extract_if(.., |kind| *kind == Kind::Anytime).count() > 1;
+        let mut due =
+            Vec::from_iter(self.draw(&[Kind::Anytime]).filter(|_| !is_watched && self.rng.coin(0.3)));
+
+        // A command takes next to no virtual time, so only those that begin together overlap.
+        for _ in 0..self.rng.between(1, 3) {
+            let fits = |next: &mut Command| {
+                running.len() < MAX_PARALLEL
+                    && running.iter().all(|it| [*it, next.kind] == [Kind::Parallel; 2])
+            };
+            let Some(driver) = self.next.take_if(fits) else { break };
+            self.next = self.draw(&DRIVERS[..2]).filter(|_| driver.kind != Kind::Singleton);
+            running.push(driver.kind);
+            due.push(driver);
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_parallel_drivers_of_one_template_overlap_and_a_singleton_is_the_only_driver() {
+        let files = PREFIXES
+            .iter()
+            .flat_map(|(prefix, _)| ["a", "b"].map(|it| (format!("{it}/{prefix}x"), PathBuf::new())));
+        let (mut widest, mut singletons) = (0, 0);
+        for seed in 0..100 {
+            let (mut template, mut all, mut running) =
+                (Template::choose(files.clone().collect(), Rng::new(seed)).unwrap(), Vec::new(), Vec::new());
+            for _ in 0..30 {
+                let drivers = Vec::from_iter(
+                    template.due(running.clone()).into_iter().filter(|it| it.kind != Kind::Anytime),
+                );
+                running.extend(drivers.iter().map(|it| it.kind));
+                assert!(running.len() < 2 || running.iter().all(|it| *it == Kind::Parallel), "{running:?}");
+                widest = widest.max(running.len());
+                running.retain(|_| template.rng.coin(0.5));
+                all.extend(drivers);
+            }
+            assert!(all.iter().all(
+                |it| it.name[..1] == all[0].name[..1] && (it.kind == Kind::Singleton) == (all.len() == 1)
+            ));
+            singletons += usize::from(all.len() == 1);
+        }
+        assert!(widest == MAX_PARALLEL && singletons > 10);
+    }
+}

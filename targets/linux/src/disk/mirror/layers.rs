@@ -1,0 +1,117 @@
+//! The files in the layers of a container, whose contents share the fate of its disk.
+//!
+//! overlayfs changes names and copies files without any traced call. So names there are durable at once, and a file gets a twin only
+//! when it is written. One that loses its twin keeps all that it has, as if the kernel had just written it back.
+
+use super::copies::copy_contents;
+use super::{Change, FileId, Mirror, NewFileAttributes, ROOT, SyncScope, Twin, id_of};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+/// How the names of their twins begin, which have no ordinary file.
+const PREFIX: &str = "(layer) ";
+/// Each takes two descriptors.
+const MAX_FILES: usize = 256;
+
+#[derive(Debug, Default)]
+pub struct Layers {
+    files: BTreeMap<FileId, Adopted>,
+    /// The files that programs have mapped, and so can change unseen.
+    mapped: BTreeSet<FileId>,
+    count: u64,
+}
+
+#[derive(Debug)]
+struct Adopted {
+    number: u64,
+    name: OsString,
+    order: u64,
+    file: File,
+    durable: File,
+}
+
+impl Layers {
+    pub fn is_twin(&self, name: &OsStr) -> bool {
+        self.count > 0 && name.as_encoded_bytes().starts_with(PREFIX.as_bytes())
+    }
+
+    /// Gives the files whose twins have these numbers their durable contents, and forgets all.
+    pub fn restore(&mut self, changed: &BTreeSet<u64>) -> io::Result<()> {
+        let all = std::mem::take(&mut self.files).into_values();
+        all.filter(|it| changed.contains(&it.number)).try_for_each(|it| copy_contents(&it.durable, &it.file))
+    }
+}
+
+impl Mirror {
+    /// Gives a twin to a file of a layer before it is written. `link` is that of its descriptor.
+    pub fn adopt_of_layer(&mut self, link: &Path) -> io::Result<()> {
+        let found = link.metadata()?;
+        if found.nlink() == 0 || found.mode() & 0o600 != 0o600 || self.layers.mapped.contains(&id_of(&found))
+        {
+            return Ok(());
+        }
+        if self.layers.files.len() >= MAX_FILES {
+            let oldest = self.layers.files.iter().min_by_key(|it| it.1.order).map(|it| *it.0);
+            oldest.into_iter().try_for_each(|file| self.release(file))?;
+        }
+
+        self.layers.count += 1;
+        let (order, path) = (self.layers.count, link.read_link()?);
+        let name = OsString::from(format!(
+            "{PREFIX}{:.50} {order}",
+            path.file_name().unwrap_or_default().to_string_lossy()
+        ));
+        let attributes = NewFileAttributes { uid: found.uid(), gid: found.gid(), mode: found.mode() };
+        let number = self.volume.make(ROOT, &name, attributes, |twin| File::create(twin).map(drop))?.number;
+
+        let (file, durable) = (
+            File::options().read(true).write(true).open(link)?,
+            self.volume.state().inodes.open(number)?.try_clone()?,
+        );
+        copy_contents(&file, &durable)?;
+        self.twins.insert(id_of(&found), Twin { number, is_directory: false });
+        self.layers.files.insert(id_of(&found), Adopted { number, name, order, file, durable });
+        self.commit_names()
+    }
+
+    fn commit_names(&mut self) -> io::Result<()> {
+        self.volume.state().guarded(|state| {
+            state.begin_sync(SyncScope::Directory(ROOT)).and_then(|sync| state.finish_sync(sync))
+        })
+    }
+
+    /// Takes the twins from the files of layers whose names are about to change.
+    pub fn release_renamed(&mut self, change: &Change) -> io::Result<()> {
+        let files = match change {
+            Change::Link { file, .. } => [Some(file), None],
+            Change::Remove(place) => [place.before.as_ref(), None],
+            Change::Rename { from, to, .. } => [from.before.as_ref(), to.before.as_ref()],
+            _ => return Ok(()),
+        };
+        files.into_iter().flatten().try_for_each(|file| self.release(id_of(file)))
+    }
+
+    /// Takes the twin from a file of a layer for good, because a program maps it.
+    pub fn release_mapped(&mut self, file: FileId) -> io::Result<()> {
+        self.layers.mapped.insert(file);
+        self.release(file)
+    }
+
+    /// Takes the twins from all, because the layers are mounted anew, and their files get other ids.
+    pub fn release_layers(&mut self) -> io::Result<()> {
+        self.layers.mapped.clear();
+        let in_order = BTreeMap::from_iter(self.layers.files.iter().map(|(file, it)| (it.order, *file)));
+        in_order.into_values().try_for_each(|file| self.release(file))
+    }
+
+    fn release(&mut self, file: FileId) -> io::Result<()> {
+        let Some(Adopted { name, .. }) = self.layers.files.remove(&file) else { return Ok(()) };
+        self.volume.remove(ROOT, &name)?;
+        self.forget(file);
+        self.commit_names()
+    }
+}

@@ -1,0 +1,92 @@
+//! Reads the headers of HTTP/2 (RFC 7541), also from the middle of a connection.
+//!
+//! Indices count from the newest entry of the table. So each entry that was seen is found without the older ones, and without their sizes.
+
+use httlib_huffman::{DecoderSpeed, decode};
+use std::collections::VecDeque;
+
+/// A table of 64 KiB has no more entries.
+const MAX_ENTRIES: usize = 2_048;
+const LONGEST_TEXT: usize = 1_024;
+const FIRST_DYNAMIC: usize = 62;
+
+/// The name of an entry from before the first block that was read.
+pub const UNSEEN: &str = "?";
+
+/// A name and its value. Those of the static table that are never needed are empty.
+pub type Header = (String, String);
+
+/// The table of one direction.
+#[derive(Debug, Default, Clone)]
+pub struct Table(VecDeque<Header>);
+
+impl Table {
+    /// Returns the headers of a block; `None` if it is damaged.
+    pub fn read(&mut self, mut block: &[u8]) -> Option<Vec<Header>> {
+        let mut headers = Vec::new();
+        while let Some(first) = block.first() {
+            match first {
+                0x80.. => headers.push(self.entry(take_number(&mut block, 7)?)),
+                0x40.. => {
+                    let header = self.literal(&mut block, 6)?;
+                    self.0.push_front(header.clone());
+                    self.0.truncate(MAX_ENTRIES);
+                    headers.push(header);
+                }
+                // The table gets another size.
+                0x20.. => _ = take_number(&mut block, 5)?,
+                _ => headers.push(self.literal(&mut block, 4)?),
+            }
+        }
+        Some(headers)
+    }
+
+    fn literal(&self, block: &mut &[u8], bits: u8) -> Option<Header> {
+        let index = take_number(block, bits)?;
+        let name = if index == 0 { take_text(block)? } else { self.entry(index).0 };
+        Some((name, take_text(block)?))
+    }
+
+    fn entry(&self, index: usize) -> Header {
+        let (name, value) = match index {
+            2 | 3 => (":method", ["GET", "POST"][index - 2]),
+            4 | 5 => (":path", ["/", "/index.html"][index - 4]),
+            8..=14 => (":status", ["200", "204", "206", "304", "400", "404", "500"][index - 8]),
+            31 => ("content-type", ""),
+            FIRST_DYNAMIC.. => {
+                return self
+                    .0
+                    .get(index - FIRST_DYNAMIC)
+                    .cloned()
+                    .unwrap_or_else(|| (UNSEEN.to_owned(), String::new()));
+            }
+            _ => ("", ""),
+        };
+        (name.to_owned(), value.to_owned())
+    }
+}
+
+/// Removes a number that begins in so many low bits of the first byte.
+fn take_number(block: &mut &[u8], bits: u8) -> Option<usize> {
+    let full = (1 << bits) - 1;
+    let mut number = usize::from(*block.split_off_first()?) & full;
+    if number < full {
+        return Some(number);
+    }
+    [0, 7, 14, 21].into_iter().find_map(|shift| {
+        let byte = *block.split_off_first()?;
+        number += usize::from(byte & 0x7f) << shift;
+        (byte < 0x80).then_some(number)
+    })
+}
+
+fn take_text(block: &mut &[u8]) -> Option<String> {
+    let (is_packed, length) = (*block.first()? >= 0x80, take_number(block, 7)?);
+    let (bytes, mut unpacked) = (block.split_off(..length)?, Vec::new());
+    let bytes = if is_packed {
+        decode(bytes, &mut unpacked, DecoderSpeed::FourBits).ok().map(|()| &unpacked[..])?
+    } else {
+        bytes
+    };
+    Some(String::from_utf8_lossy(&bytes[..bytes.len().min(LONGEST_TEXT)]).into_owned())
+}

@@ -1,0 +1,217 @@
+//! HTTP/2 without TLS (RFC 9113), and gRPC in it.
+//!
+//! The head of the final response shows the outcome of a request. A server of gRPC may send that head before it does anything, so
+//! there the trailers count.
+
+use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
+use super::super::status::Form;
+use super::frames::{Frame, Framing, take};
+use super::hpack::{Header, Table};
+use super::{Event, Id, Log, Reader, Switch, http, is_among};
+use std::collections::BTreeMap;
+
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const PUSH_PROMISE: u8 = 5;
+const CONTINUATION: u8 = 9;
+const END_STREAM: u8 = 0x01;
+const END_HEADERS: u8 = 0x04;
+const PADDED: u8 = 0x08;
+const PRIORITY: u8 = 0x20;
+const LONGEST_BLOCK: usize = 64 << 10;
+
+const FRAMES: Framing = Framing {
+    header: 9,
+    length: |header| {
+        (header[5] < 0x80).then(|| u32::from_be_bytes([0, header[0], header[1], header[2]]) as usize)
+    },
+};
+
+#[derive(Debug, Default, Clone)]
+struct Http2 {
+    /// How many bytes of the preface are still to come.
+    preface: usize,
+    of_caller: Direction,
+    of_server: Direction,
+    /// The requests without an outcome, by their streams.
+    open: BTreeMap<u32, Open>,
+    last_stream: u32,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Open {
+    id: Id,
+    /// `None` if the headers that would show it cannot be read.
+    is_grpc: Option<bool>,
+    has_body: bool,
+    has_head: bool,
+    has_data: bool,
+}
+
+#[derive(Debug, Default, Clone)]
+struct Direction {
+    frame: Frame,
+    table: Table,
+    /// The message that waits for the rest of its headers, and their bytes so far.
+    continued: Option<(Message, Vec<u8>)>,
+}
+
+/// A frame with those that continue it.
+#[derive(Debug, Clone)]
+struct Message {
+    kind: u8,
+    stream: u32,
+    is_last: bool,
+    headers: Vec<Header>,
+    /// The number of its bytes.
+    length: usize,
+}
+
+pub(super) fn detect(data: &[u8]) -> Option<Box<dyn Reader>> {
+    let is_open = match data {
+        // The headers of a request, a ping, and more room for the connection.
+        [0, _, _, HEADERS, flags, 0, _, _, stream, _, _, _, ..] => {
+            flags & !(END_STREAM | PRIORITY) == END_HEADERS && stream % 2 == 1
+        }
+        [0, 0, 8, 6, 0 | 1, 0, 0, 0, 0, ..] | [0, 0, 4, 8, 0, 0, 0, 0, 0, ..] => true,
+        _ => false,
+    };
+    let preface = if data.starts_with(PREFACE) { PREFACE.len() } else { 0 };
+    (preface > 0 || is_open && FRAMES.fits(data))
+        .then(|| Box::new(Http2 { preface, ..Http2::default() }) as _)
+}
+
+impl Message {
+    fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|header| header.0 == name).map(|header| &*header.1)
+    }
+}
+
+impl Direction {
+    fn read(&mut self, data: &mut &[u8]) -> Result<Option<Message>, Switch> {
+        let Some(Frame { header, body, length, .. }) = self.frame.read(data, FRAMES, LONGEST_BLOCK)? else {
+            return Ok(None);
+        };
+        let (kind, flags) = (header[3], header[4]);
+        let stream = u32::from_be_bytes([header[5], header[6], header[7], header[8]]);
+        let new = Message { kind, stream, is_last: flags & END_STREAM != 0, headers: Vec::new(), length: 0 };
+
+        let (mut message, mut block) = self.continued.take().unwrap_or((new, Vec::new()));
+        message.length += header.len() + length;
+        if ![HEADERS, PUSH_PROMISE, CONTINUATION].contains(&kind) {
+            return Ok(Some(message));
+        }
+
+        let is_padded = flags & PADDED != 0;
+        let start = usize::from(is_padded)
+            + 5 * usize::from(flags & PRIORITY != 0)
+            + 4 * usize::from(kind == PUSH_PROMISE);
+        let padding = body.first().filter(|_| is_padded).map_or(0, |it| usize::from(*it));
+        let part =
+            body.get(start..length.saturating_sub(padding)).filter(|_| message.length <= LONGEST_BLOCK);
+        block.extend(part.ok_or(Switch::Lost)?);
+        if flags & END_HEADERS == 0 {
+            self.continued = Some((message, block));
+            return Ok(None);
+        }
+        Ok(Some(Message { headers: self.table.read(&block).ok_or(Switch::Lost)?, ..message }))
+    }
+}
+
+impl Open {
+    /// Returns the outcome if this message of the server shows it.
+    fn outcome(self, message: &Message) -> Option<Outcome> {
+        let number = |name| message.header(name)?.parse::<u16>().ok();
+        Some(match (message.kind, number("grpc-status"), number(":status")) {
+            (RST_STREAM, ..) => Outcome::Unknown(Doubt::Failure),
+            // Resource exhausted, unimplemented, unavailable and unauthenticated; then cancelled and deadline exceeded.
+            (HEADERS, Some(8 | 12 | 14 | 16), _) => Outcome::Refused,
+            (HEADERS, Some(1 | 4), _) => Outcome::Unknown(Doubt::Failure),
+            (HEADERS, Some(_), _) => Outcome::Executed,
+            (HEADERS, _, Some(status @ 200..)) if self.is_grpc == Some(false) || status > 200 => {
+                http::outcome(status, true)
+            }
+            (HEADERS, ..) if message.is_last && self.has_data => Outcome::Executed,
+            (HEADERS | DATA, ..) if message.is_last => Outcome::Unknown(Doubt::HiddenHeaders),
+            _ => return None,
+        })
+    }
+
+    /// Returns how a status would have to look now, if there can be one.
+    fn form(self, stream: u32) -> Option<Form> {
+        match self.is_grpc? {
+            true => Some(Form::Grpc { stream, has_head: self.has_head }),
+            false => (!self.has_head).then_some(Form::Http2 { stream, has_body: self.has_body }),
+        }
+    }
+}
+
+impl Reader for Http2 {
+    fn needs_past(&self) -> bool {
+        true
+    }
+
+    fn is_multiplexed(&self) -> bool {
+        true
+    }
+
+    fn read_caller(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        self.preface -= take(data, self.preface).len();
+        let Some(message) = self.of_caller.read(data)? else { return Ok(()) };
+        if message.kind == RST_STREAM
+            && let Some(open) = self.open.remove(&message.stream)
+        {
+            log.answer(open.id, Outcome::Untracked);
+        }
+        if message.kind != HEADERS || message.stream <= self.last_stream {
+            return Ok(());
+        }
+
+        let [method, path] = [":method", ":path"].map(|name| message.header(name).unwrap_or_default());
+        let is_readable = message.header(super::hpack::UNSEEN).is_none() || method == "GET";
+        let is_grpc = message
+            .header("content-type")
+            .map(|it| it == "application/grpc" || it.starts_with("application/grpc+"));
+        let open = Open {
+            id: 0,
+            is_grpc: is_grpc.or(is_readable.then_some(false)),
+            has_body: method != "HEAD",
+            has_head: false,
+            has_data: false,
+        };
+
+        // A status cannot begin inside a frame of the server.
+        let is_between_frames = self.of_server.frame.header.is_empty() && self.of_server.continued.is_none();
+        log.events.extend(
+            open.form(message.stream).filter(|_| is_between_frames).map(|form| Event::Replaceable(form, 0)),
+        );
+
+        let purpose = if is_among(http::READS, method) { Purpose::Read } else { Purpose::Write };
+        let method: String = method.chars().filter(char::is_ascii_alphabetic).take(16).collect();
+        let id = log.ask(
+            Request::new(Protocol::Http2, &method, path.split('?').next().unwrap_or_default(), purpose),
+            None,
+        );
+        self.last_stream = message.stream;
+        self.open.insert(message.stream, Open { id, ..open });
+        Ok(())
+    }
+
+    fn read_server(&mut self, data: &mut &[u8], log: &mut Log) -> Result<(), Switch> {
+        let Some(message) = self.of_server.read(data)? else { return Ok(()) };
+        let Some(mut open) = self.open.remove(&message.stream) else { return Ok(()) };
+
+        if let Some(outcome) = open.outcome(&message) {
+            log.events.extend(open.form(message.stream).map(|form| Event::Replaceable(form, message.length)));
+            log.answer(open.id, outcome);
+        } else {
+            open.has_head |=
+                message.kind == HEADERS && message.header(":status").is_none_or(|it| !it.starts_with('1'));
+            open.has_data |= message.kind == DATA;
+            self.open.insert(message.stream, open);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,27 @@
+//! The files to which the libraries of Antithesis write assertions.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// The variable with such a file. If a process has it without a value, it gets one.
+pub const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+/// How the names of the files of clients begin.
+pub const OF_CLIENTS: &str = "client-";
+
+/// Creates a file for one start of a process: some libraries empty the file that they get.
+///
+/// # Errors
+/// If the folder is missing or full.
+pub fn new_file(folder: &Path, prefix: &str) -> io::Result<PathBuf> {
+    let file = folder.join(format!("{prefix}{}.jsonl", fs::read_dir(folder)?.count() + 1));
+    fs::File::options().create(true).append(true).open(&file).map(|_| file)
+}
+
+/// Returns the variable for a client, if the assertions of the node with this directory are collected.
+///
+/// # Errors
+/// Those of [`new_file`].
+pub fn of_client(node: &Path) -> io::Result<Option<(&'static str, PathBuf)>> {
+    let folder = std::path::absolute(node.join(super::ASSERTIONS_FOLDER))?;
+    folder.is_dir().then(|| Ok((VARIABLE, new_file(&folder, OF_CLIENTS)?))).transpose()
+}

@@ -1,0 +1,93 @@
+//! Runs the test commands of Antithesis that a container has, when the harness requests them.
+//!
+//! Both use files in [`FOLDER`], which no fault affects. The harness writes the name of the Nth command into `N.start`, and may create
+//! `N.kill`. The container writes `N.log`, and at last `N.exit` with the exit code.
+
+use super::{ASSERTIONS_VARIABLE, Runner, code};
+use linux::virtual_time::containers::TEST_TEMPLATES;
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use std::error::Error;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Child;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+/// The folder in the directory of a container.
+pub const FOLDER: &str = "commands";
+/// The file in it with a line `TEMPLATE/NAME` for each file of a template. It exists once the container has started.
+pub const LIST: &str = "list";
+/// How often both sides look at the files.
+pub const INTERVAL: Duration = Duration::from_millis(100);
+/// The exit code of a command that was killed, alone or with its container.
+pub const KILLED: u8 = 128 + Signal::SIGKILL as u8;
+/// That of one that could not be started, as in a shell.
+pub const NOT_STARTED: u8 = 126;
+
+pub(super) fn serve(runner: &Arc<Runner>) -> io::Result<()> {
+    let entries = |directory| fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());
+    let files = entries(PathBuf::from(TEST_TEMPLATES)).flat_map(entries).filter(|path| !path.is_dir());
+    let list: String = files
+        .filter_map(|path| Some(format!("{}\n", path.strip_prefix(TEST_TEMPLATES).ok()?.display())))
+        .collect();
+
+    let (folder, runner) = (runner.root.directory().join(FOLDER), Arc::clone(runner));
+    fs::create_dir_all(&folder)?;
+    fs::write(folder.join("new"), &list).and_then(|()| fs::rename(folder.join("new"), folder.join(LIST)))?;
+    if !list.is_empty() {
+        thread::spawn(move || {
+            follow(&runner, &folder).inspect_err(|why| eprintln!("cannot run test commands: {why}"))
+        });
+    }
+    Ok(())
+}
+
+fn follow(runner: &Runner, folder: &Path) -> io::Result<()> {
+    let file = |number: u32, ending: &str| folder.join(format!("{number}.{ending}"));
+    let end = |number, code: u8| fs::write(file(number, "exit"), code.to_string());
+
+    // These were meant for an earlier start of the container.
+    let (mut next, mut running) = (1, Vec::new());
+    while file(next, "start").exists() {
+        if fs::read(file(next, "exit")).unwrap_or_default().is_empty() {
+            end(next, KILLED)?;
+        }
+        next += 1;
+    }
+
+    loop {
+        while let Some(name) = fs::read_to_string(file(next, "start")).ok().filter(|name| !name.is_empty()) {
+            match start(runner, &name, &file(next, "log")) {
+                Ok(child) => running.push((next, child)),
+                Err(why) => {
+                    fs::write(file(next, "log"), why.to_string()).and_then(|()| end(next, NOT_STARTED))?
+                }
+            }
+            next += 1;
+        }
+
+        for (number, mut child) in std::mem::take(&mut running) {
+            if file(number, "kill").exists() {
+                let _ended = killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL);
+            }
+            match child.try_wait()? {
+                Some(status) => end(number, code(status))?,
+                None => running.push((number, child)),
+            }
+        }
+        thread::sleep(INTERVAL);
+    }
+}
+
+fn start(runner: &Runner, name: &str, log: &Path) -> Result<Child, Box<dyn Error>> {
+    let (mut command, log) = (runner.command(&[format!("{TEST_TEMPLATES}/{name}")])?, File::create(log)?);
+    command.env(ASSERTIONS_VARIABLE, runner.root.new_assertions_file()?).process_group(0);
+    let started = command.stdout(log.try_clone()?).stderr(log).spawn();
+    Ok(started.map_err(|why| {
+        format!("{why}; it must be executable, and a script needs #! and line ends with LF")
+    })?)
+}
