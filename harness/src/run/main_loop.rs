@@ -372,7 +372,9 @@ impl<'r, W: Write> Run<'r, W> {
         executor: &mut Executor,
         extension: &mut Extension,
     ) -> Result<(), HarnessError> {
-        let has_job = |run: &Self| run.goes_on(Phase::Main) && run.jobs.load(Ordering::Relaxed) > 0;
+        let has_job = |run: &Self| {
+            run.goes_on(Phase::Main) && !run.has_lost_node && run.jobs.load(Ordering::Relaxed) > 0
+        };
 
         // Faults may come faster than a job recovers from them, so each repetition begins with a longer pause.
         let (duration, mut pause) = (self.config.time.max(SHORTEST_REPETITION), Duration::ZERO);

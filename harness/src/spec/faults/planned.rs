@@ -2,8 +2,8 @@
 
 use super::requested::{RequestedFaults, faults_of_scenario, with_hint};
 use super::tolerated::{
-    crash_loops, documented_faults, is_application, is_default, left_out, obstacle, replaces_pods,
-    tolerated_faults,
+    ONLY_OF_REQUESTS, crash_loops, documented_faults, is_application, is_default, left_out, obstacle,
+    replaces_pods, tolerated_faults,
 };
 use super::{check_leader, registry, strikes};
 use crate::spec::TestSpec;
@@ -137,7 +137,9 @@ impl FaultPlanner<'_> {
         };
         let possible =
             all.iter().filter(|fault| obstacle(fault, self.system, self.nodes, self.support).is_none());
-        Ok(possible.map(|fault| fault.intent.clone()).collect())
+        let is_kept =
+            |fault: &&Request| fault.intent.kind == FaultKind::Pause || !self.has_only_requests(requested);
+        Ok(possible.filter(is_kept).map(|fault| fault.intent.clone()).collect())
     }
 
     /// Draws the intent for a fault that is to be injected at once.
@@ -161,16 +163,22 @@ impl FaultPlanner<'_> {
     /// Returns the faults of this run with their timing: those that were requested, or the part of them that a swarm draws.
     fn schedule(self, requested: &RequestedFaults, rng: &Rng) -> Result<Schedule, HarnessError> {
         let FaultPlanner { spec, system, nodes, support } = self;
-        let usual_interval =
-            || if spec.swarm { nemesis::swarm_interval(DEFAULT_INTERVAL, rng) } else { DEFAULT_INTERVAL };
-        let interval = spec.nemesis_interval.unwrap_or_else(usual_interval);
+        let interval = self.interval(rng);
         let possible = |mut faults: Vec<Request>| {
             faults.retain(|fault| obstacle(fault, system, nodes, support).is_none());
             faults
         };
 
-        if let Some(theme) = Theme::of(spec, system) {
-            let list = registry(system).parse_list(&theme.list(system));
+        let of_requests = self.has_only_requests(requested).then(|| {
+            (
+                ONLY_OF_REQUESTS.to_owned(),
+                spec.nemesis_interval.filter(|_| spec.strikes.is_empty()).unwrap_or(Duration::from_secs(1)),
+            )
+        });
+        if let Some((list, interval)) =
+            of_requests.or_else(|| Some((Theme::of(spec, system)?.list(system), interval)))
+        {
+            let list = registry(system).parse_list(&list);
             let list =
                 list.map_err(|error| HarnessError::new("use the theme of this seed", with_hint(&error)))?;
             let mut schedule = NemesisFile::from(list).schedule(&[], interval);
@@ -226,6 +234,24 @@ impl FaultPlanner<'_> {
         let has_partition = schedule.requests().any(|fault| fault.intent.effect() == Effect::Partition);
         schedule.order.tour &= has_partition;
         Ok(schedule)
+    }
+
+    /// Returns whether the seed of a swarm leaves all nodes of an application running.
+    fn has_only_requests(self, requested: &RequestedFaults) -> bool {
+        let has_turn = matches!(requested, RequestedFaults::Tolerated)
+            && self.spec.seed.is_some_and(|seed| matches!(seed % 4, 1 | 2));
+        has_turn && is_application(self.system) && self.support.check(&Kind::built_in("request")).is_ok()
+    }
+
+    /// Returns the interval of faults. The services of an application take seconds to come back.
+    fn interval(self, rng: &Rng) -> Duration {
+        let shortest = if is_application(self.system) { DEFAULT_INTERVAL / 2 } else { Duration::ZERO };
+        let usual = if self.spec.swarm {
+            nemesis::swarm_interval(DEFAULT_INTERVAL, rng).max(shortest)
+        } else {
+            DEFAULT_INTERVAL
+        };
+        self.spec.nemesis_interval.unwrap_or(usual)
     }
 
     fn check_tour(self, schedule: &Schedule) -> Result<(), HarnessError> {

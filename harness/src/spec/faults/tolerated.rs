@@ -26,6 +26,10 @@ pub(super) fn is_default(kind: &Kind) -> bool {
 const OF_APPLICATIONS: &str = "request:lose-reply:writes=true:share=20%:lasting=2s,request:lose:writes=true:share=20%:lasting=2s,\
     request:delay-reply:share=4%:lasting=10s,connection:reset:all";
 
+/// The faults of an application in half of the runs of a swarm. While none of its nodes is down, it does much more work in a run.
+pub(super) const ONLY_OF_REQUESTS: &str =
+    "request:lose:writes=true:share=15%:lasting=4s,request:lose-reply:writes=true:share=15%:lasting=4s";
+
 /// The limits of the timeouts that a definition can name.
 const SHORTEST_TIMEOUT: Duration = Duration::from_millis(10);
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(600);

@@ -77,7 +77,8 @@ impl Root {
         let (own, host_name) = (path_of(&self.own), format!("{}\n", gethostname()?.display()));
         for (name, text, path) in [
             (cluster::HOSTS_FILE, &*container.hosts, "/etc/hosts"),
-            (cluster::RESOLVER_FILE, "", "/etc/resolv.conf"),
+            // No name server answers, and gRPC waits a second before each further attempt.
+            (cluster::RESOLVER_FILE, "options attempts:1 retry:1\n", "/etc/resolv.conf"),
             ("etc-hostname", &host_name, "/etc/hostname"),
         ] {
             if Path::new(path).is_symlink() {
