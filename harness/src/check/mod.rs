@@ -13,5 +13,6 @@ pub mod read_ahead;
 pub(crate) mod read_history;
 pub mod readings;
 pub(crate) mod rules;
+pub mod signs;
 pub mod statistics;
 pub mod tally;

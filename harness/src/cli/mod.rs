@@ -94,7 +94,7 @@ fn run(command: Command) -> ExitCode {
         Command::Search { args, more, corpus, trust, .. } => {
             sweep::sweep(&args, &more, Some(&corpus), trust.is_given).into()
         }
-        Command::Merge { args, corpus, .. } => sweep::merge(&args, &corpus).into(),
+        Command::Merge { args, corpus, known, .. } => sweep::merge(&args, &corpus, &known).into(),
         Command::Compare { args, .. } => compare::compare(&args).into(),
         Command::Serve(args) => serve::serve(&args).into(),
         Command::Replay { args, more, trust, .. } => replay::replay(&args, &more, trust.is_given).into(),

@@ -34,18 +34,17 @@ impl Corpus {
         corpus::write(&self.0, &name, &Vec::from_iter(results.iter().flat_map(|line| &line.learned)))
     }
 
-    /// Adds these searches, prints what was reached in the systems of their results, and writes that as a page.
-    pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<(), HarnessError> {
+    /// Adds these searches, and writes a page of what was reached in the systems of their results. Returns its summary.
+    pub fn conclude(&self, searches: &[PathBuf], results: &[TestLine]) -> Result<String, HarnessError> {
         searches.iter().try_for_each(|search| self.add(search))?;
         let ledger = Ledger::of(&corpus::read(&self.0, |_| {})?);
         let systems = BTreeSet::from_iter(results.iter().map(|line| &line.subject.system));
         let systems = Vec::from_iter(systems.into_iter().map(|system| Coverage::of(&ledger, system)));
-        systems.iter().for_each(|coverage| terminal::print(&coverage.text()));
+        let text: String = systems.iter().map(Coverage::text).collect();
 
         let page = searches[0].join(coverage::PAGE);
         files::replace(&searches[0], coverage::PAGE, coverage::page(&systems))
             .map_err(|error| HarnessError::new(format!("write {}", page.display()), error))?;
-        terminal::print(&format!("\npage:       {}\ncorpus:     {}\n", page.display(), self.0.display()));
-        Ok(())
+        Ok(format!("{text}\npage:       {}\ncorpus:     {}\n", page.display(), self.0.display()))
     }
 }

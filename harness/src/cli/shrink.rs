@@ -31,7 +31,7 @@ pub fn shrink(args: &ShrinkArgs, trusted: bool) -> Exit {
 
 fn search(args: &ShrinkArgs, run: &RecordedRun) -> Result<Search, HarnessError> {
     run.warning().iter().for_each(|warning| terminal::warn(warning));
-    let limits = Limits { time: args.time_budget, tries: args.tries, ..Limits::default() };
+    let limits = Limits { symptom: None, time: args.time_budget, tries: args.tries, ..Limits::default() };
     let mut search = Search::of_recorded(run, &args.run, args.store.clone(), limits)?;
 
     // Until here there was nothing to clean up, so Ctrl-C ended the program at once.

@@ -1,26 +1,30 @@
 //! `tribunal sweep`, `search` and `merge`: run many tests, and print their anomalies in groups.
 
-use super::args::{CorpusArgs, MergeArgs, MoreSweepArgs, SweepArgs};
+use super::args::{CorpusArgs, KnownArgs, MergeArgs, MoreSweepArgs, SweepArgs};
 use super::consent::User;
 use super::exit::Exit;
 use super::search::{self, Corpus};
 use super::syntax::CommandLine;
 use super::terminal::sweep_progress::SweepProgress;
 use super::terminal::{self, github, signals};
+use crate::explore::Conclusion;
 use crate::explore::search::{Ledger, Record};
+use crate::explore::sweep::findings::Triage;
+use crate::explore::sweep::known::{self, Known};
 use crate::explore::sweep::kubernetes::{JobOptions, Submission};
 use crate::explore::sweep::merge::Merged;
 use crate::explore::sweep::plan::{self, PlanOptions, SweepPlan};
+use crate::explore::sweep::report::Report;
 use crate::explore::sweep::results::{self, TestLine};
-use crate::explore::sweep::smallest::Smallest;
-use crate::explore::sweep::{Findings, Limits, Sweep, detection, directory};
+use crate::explore::sweep::{Limits, Outcome, Sweep, detection, directory};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
+use crate::report::{markup, results::PAGE};
 use crate::spec::TestSpec;
+use crate::store::files;
 use cluster::HarnessError;
 use serde_json::json;
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The arguments of `tribunal sweep` as the library takes them.
 struct Options {
@@ -102,9 +106,15 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>
     let options = options(args, more, search);
     let JobOptions { resume, store, dry_run, .. } = &options.job;
 
-    let prepared = plan_of(&options, trusted)
-        .and_then(|(plan, records)| Ok((Submission::of(&options.job, &plan, &CommandLine)?, plan, records)));
-    let (submission, plan, records) = match prepared {
+    let prepared = plan_of(&options, trusted).and_then(|(plan, records)| {
+        Ok((
+            Submission::of(&options.job, &plan, &CommandLine)?,
+            plan,
+            records,
+            Known::read(more.known.file.as_deref())?,
+        ))
+    });
+    let (submission, plan, records, known) = match prepared {
         Ok(prepared) => prepared,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
@@ -121,7 +131,7 @@ pub fn sweep(args: &SweepArgs, more: &MoreSweepArgs, search: Option<&CorpusArgs>
 
     let directory = resume.clone().map_or_else(|| directory::create(store, &plan), Ok);
     match directory.and_then(|directory| Sweep::open(directory, &plan, &CommandLine)) {
-        Ok(sweep) => run(&sweep.guided(records), submission.as_ref(), &options)
+        Ok(sweep) => run(&sweep.guided(records).knowing(known), submission.as_ref(), &options)
             .unwrap_or_else(|error| terminal::fail(&error, Exit::Harness)),
         Err(error) => terminal::fail(&error, Exit::Usage),
     }
@@ -138,23 +148,31 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
     let progress = SweepProgress::new();
-    let Findings { results, left, failure, conclusion } = match submission {
+    let Outcome { results, left, failure, conclusion } = match submission {
         Some(submission) => submission.run(sweep, options.limits, &stop, &progress)?,
         None => sweep.run(options.limits, &stop, &progress)?,
     };
 
     // `--trust` covers the plan, but not the runs that came with it.
     let open = |run: &Path| RecordedRun::open(run, &CommandLine, &User { trusted: false });
-    let smallest = match options.shrinks && failure.is_none() {
-        true => sweep.shrink(&results, open, &stop, &progress),
-        false => Smallest::default(),
-    };
+    let (mut triage, mut unfinished) = (Triage { known: sweep.known.clone(), ..Triage::default() }, 0);
+    if options.shrinks && failure.is_none() {
+        unfinished = sweep.shrink(&results, &mut triage, open, &stop, &progress);
+    }
+    sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
 
-    publish(&results, &smallest.runs);
-    let unsaved =
-        options.corpus.as_ref().and_then(|it| it.conclude(&[sweep.directory().to_owned()], &results).err());
+    let unsaved = publish(
+        (&results, conclusion),
+        &mut triage,
+        options.corpus.as_ref(),
+        &[sweep.directory().to_owned()],
+    )
+    .err();
+    if let Err(why) = triage.write(sweep.directory()) {
+        terminal::warn(&format!("cannot store the findings in {directory}: {why}"));
+    }
     let (failure, left) = (failure.or(unsaved), if options.corpus.is_some() { 0 } else { left });
-    let missing = match (left, smallest.unfinished) {
+    let missing = match (left, unfinished) {
         (0, 0) => None,
         (0, anomalies) => {
             Some(counted(anomalies, "anomaly was", "anomalies were") + " not shrunk to the end")
@@ -172,12 +190,13 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 
 /// Prints the results of all shards of a sweep together: the parts of its tests that ran on different machines (`--shard`).
 /// Returns the exit code of the worst test; a test without a result counts as `Exit::Unknown`.
-pub fn merge(args: &MergeArgs, search: &CorpusArgs) -> Exit {
+pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     terminal::start_logging();
-    let merged = match Merged::of(&args.sweeps) {
-        Ok(merged) => merged,
-        Err(error) => return terminal::fail(&error, Exit::Usage),
-    };
+    let (merged, known) =
+        match Merged::of(&args.sweeps).and_then(|it| Ok((it, Known::read(known.file.as_deref())?))) {
+            Ok(merged) => merged,
+            Err(error) => return terminal::fail(&error, Exit::Usage),
+        };
 
     if merged.has_conflicts {
         terminal::warn(
@@ -185,13 +204,13 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs) -> Exit {
              earlier sweeps",
         );
     }
-    publish(&merged.results, &BTreeMap::new());
-    if merged.is_search {
-        let corpus = Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store);
-        if let Err(error) = corpus.conclude(&args.sweeps, &merged.results) {
-            return Exit::of(merged.conclusion()).combine(terminal::fail(&error, Exit::Harness));
-        }
-    } else if search.corpus.is_some() {
+    let (conclusion, mut triage) =
+        (merged.conclusion(&known), Triage { known, ..Triage::read(&args.sweeps) });
+    let corpus = merged.is_search.then(|| Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store));
+    if let Err(error) = publish((&merged.results, conclusion), &mut triage, corpus.as_ref(), &args.sweeps) {
+        return Exit::of(conclusion).combine(terminal::fail(&error, Exit::Harness));
+    }
+    if !merged.is_search && search.corpus.is_some() {
         terminal::warn("--corpus has no effect: these are parts of a sweep, not of a search");
     }
 
@@ -204,13 +223,28 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs) -> Exit {
         ));
     }
 
-    Exit::of(merged.conclusion())
+    Exit::of(conclusion)
 }
 
-/// Prints the results, also where GitHub Actions shows them.
-fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
-    let page = results::summary(results, smallest) + &results::reached(results) + &detection::table(results);
-    terminal::print(&page);
+/// Prints the results of these parts of a sweep, also where GitHub Actions shows them, and writes their page into the first.
+///
+/// # Errors
+/// If the corpus cannot be written.
+fn publish(
+    (results, conclusion): (&[TestLine], Conclusion),
+    triage: &mut Triage,
+    corpus: Option<&Corpus>,
+    parts: &[PathBuf],
+) -> Result<(), HarnessError> {
+    let places = corpus.map(|it| it.conclude(parts, results)).transpose();
+    triage.places = places.iter().flatten().cloned().collect();
+    let report = Report::new(results, triage);
+    let page = report.text() + &results::reached(results) + &detection::table(results);
+    terminal::print(&format!("{page}{}", triage.places));
+    match write_files(&report, conclusion, &triage.places, &parts[0]) {
+        Ok(lines) => terminal::print(&lines),
+        Err(why) => terminal::warn(&format!("cannot write the report into {}: {why}", parts[0].display())),
+    }
 
     results.iter().for_each(|line| {
         terminal::data(|| {
@@ -219,8 +253,46 @@ fn publish(results: &[TestLine], smallest: &BTreeMap<String, String>) {
         })
     });
 
-    let titles = results::groups(results)
+    let new = report.findings.iter().map(|it| {
+        let title = format!("{}  {}", it.runs[0].verdict, it.name());
+        (title, Exit::of(it.conclusion()), format!("Reproduce: {}", results::reproduce_command(&it.runs)))
+    });
+    let known = report
+        .known
+        .iter()
+        .map(|(entry, state)| (format!("known, {}", state.words().0), Exit::Valid, entry.reason.clone()));
+    github::publish_groups(new.chain(known), &page);
+    places.map(drop)
+}
+
+/// Writes the page and the files beside it, and returns the lines that name them.
+fn write_files(
+    report: &Report<'_>,
+    conclusion: Conclusion,
+    places: &str,
+    sweep: &Path,
+) -> std::io::Result<String> {
+    const NEW: &str = "new-findings.toml";
+    let link = |run: &Path| {
+        let (up, below) = sweep
+            .ancestors()
+            .enumerate()
+            .find_map(|(up, above)| Some((up, run.strip_prefix(above).ok()?)))?;
+        Some(format!("./{}{}/{PAGE}", "../".repeat(up), markup::address(below.to_str()?)))
+    };
+    let (page, entries) = (markup::framed("Findings", &report.html(&link, places)), report.entries());
+    [(PAGE, &page), ("findings.xml", &report.junit(conclusion)), (NEW, &entries)]
         .into_iter()
-        .map(|(name, runs)| (name, Exit::of(runs[0].conclusion()), results::reproduce_command(&runs)));
-    github::publish_groups(titles, &page);
+        .try_for_each(|(name, text)| files::replace(sweep, name, text))?;
+
+    let next = format!(
+        "next:       to accept a finding, copy it from {} to {}\n",
+        sweep.join(NEW).display(),
+        known::FILE
+    );
+    Ok(format!(
+        "\nreport:     {}\n{}",
+        sweep.join(PAGE).display(),
+        if entries.is_empty() { "" } else { &next }
+    ))
 }

@@ -97,6 +97,7 @@ pub fn publish(mut run: RunResult, quiet: bool) -> Exit {
         if !assertions.is_empty() {
             line["assertions"] = json!(assertions);
         }
+        line["signs"] = json!(crate::check::signs::Signs::of(&analysis.reports, &run.history));
         run.explored.iter().for_each(|explored| line["explored"] = json!(explored));
         line
     });

@@ -6,7 +6,7 @@ use crate::backends::Disks;
 use crate::check::analyze;
 use crate::spec::faults::{NEMESIS_FILE, PLAN_FILE};
 use crate::spec::syntax::Syntax;
-use crate::spec::{TestSpec, operations};
+use crate::spec::{Setting, TestSpec, operations};
 use crate::store::history_file::HistoryFile;
 use crate::store::portable::{self, Portable};
 use crate::store::run_directory::{CHECKS_FILE, DEFINITION_FILE, RunDirectory, TestFile};
@@ -79,6 +79,22 @@ impl RecordedRun {
             "the definition {original} is not here, so its copy in the run is used; if it needs files that were beside it, \
              run this command in the directory in which the test was run"
         ))
+    }
+
+    /// Returns whether it would run nothing, with the system and the target of the user's `own` test, that this test could not.
+    pub fn stays_within(&self, own: &TestSpec) -> bool {
+        let (mut spec, Ok(system)) = (self.spec.clone(), crate::spec::setup::system(own)) else {
+            return false;
+        };
+        let is_allowed = |(given, own): (&Vec<Setting>, &Vec<Setting>)| {
+            given.iter().all(|it| own.contains(it) || trust::is_inert_in(it, &system))
+        };
+
+        spec.files().iter().all(|(file, name)| **file == self.run_directory.path.join(name))
+            && (spec.system == own.system || self.test.system == system.name())
+            && spec.command == own.command
+            && spec.on.properties().replays_exactly == own.on.properties().replays_exactly
+            && [(&spec.set, &own.set), (&spec.client_option, &own.client_option)].into_iter().all(is_allowed)
     }
 
     fn is_own(&self) -> bool {

@@ -52,9 +52,12 @@ fn external_argument(spec: &TestSpec, run: &Path) -> Option<String> {
 }
 
 /// Returns whether a setting or a client option of a built-in system cannot choose a command or a file.
-fn is_inert(Setting(text): &Setting, system: &str) -> bool {
+fn is_inert(setting: &Setting, system: &str) -> bool {
     // The definition of a stranger needs consent in any case, and is not read before.
-    let Some(Ok(system)) = (!is_path(system)).then(|| systems::internal::find(system)) else { return false };
+    !is_path(system) && systems::internal::find(system).is_ok_and(|system| is_inert_in(setting, &system))
+}
+
+pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool {
     // Protocols have only numbers as settings, and refuse all else.
     let SystemSpec::Defined(definition) = system else { return true };
     let Some((name, value)) = text.split_once('=') else { return false };

@@ -5,15 +5,32 @@ use serde::Serialize;
 
 /// Returns a page with this title, whose body is a template of minijinja filled with `values`. These are always escaped.
 pub fn page(title: &str, template: &str, values: impl Serialize) -> String {
+    framed(title, &filled(template, values))
+}
+
+/// Returns only that body.
+pub fn filled(template: &str, values: impl Serialize) -> String {
     let mut templates = Environment::new();
     templates.set_formatter(|page, _, value| Ok(page.write_str(&escaped(&value.to_string()))?));
-    let body = templates.render_str(template, values).unwrap_or_else(|error| escaped(&error.to_string()));
+    templates.render_str(template, values).unwrap_or_else(|error| escaped(&error.to_string()))
+}
+
+/// Returns a page with this title and this body of HTML.
+pub fn framed(title: &str, body: &str) -> String {
     let (title, style) = (escaped(title), include_str!("page/page.css"));
     format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><title>{title}</title>\
          <meta name=\"viewport\" content=\"width=device-width\"><style>{style}</style></head><body><main>\
          <h1>{title}</h1>\n{body}</main></body></html>\n"
     )
+}
+
+/// Returns a path as a part of an address.
+#[cfg(feature = "cli")]
+pub fn address(path: &str) -> String {
+    let part = |name: &str| form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
+    // Only in forms, `+` is a space.
+    path.split('/').map(part).collect::<Vec<_>>().join("/").replace('+', "%20")
 }
 
 /// Escapes text for XML and HTML, also for attributes in quotation marks. Control characters, which XML forbids even escaped,

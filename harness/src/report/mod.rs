@@ -2,6 +2,7 @@
 
 pub mod anomaly_plots;
 pub mod count;
+pub mod course;
 pub mod fault_coverage;
 pub mod junit;
 pub mod markup;

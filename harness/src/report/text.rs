@@ -77,6 +77,23 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
         let _ = writeln!(page, "report:     {}", drawn.display());
     }
     let _ = writeln!(page, "stored in:  {}", path.display());
+
+    if analysis.verdict == Verdict::Invalid
+        && let Some(spec) = file.spec()
+    {
+        let next = match (spec.operations.is_some(), spec.on.properties().replays_exactly) {
+            (false, _) => "shrink",
+            (true, true) => "replay --cause",
+            (true, false) => "replay --times 10",
+        };
+        if !path.join(crate::store::cause::FILE).exists() {
+            let _ = writeln!(
+                page,
+                "next:       tribunal {next} {}",
+                command::quote_for_shell(&[path.display().to_string()])
+            );
+        }
+    }
     page
 }
 

@@ -4,6 +4,7 @@ use super::Test;
 use crate::check::analyze::Analysis;
 use crate::check::reach::Reach;
 use crate::check::tally::Tally;
+use crate::report::course::{Course, Sources};
 use crate::report::{results, text};
 use crate::store::observations::{self, Observations};
 use crate::store::run_directory::{RunDirectory, TestFile};
@@ -74,6 +75,14 @@ impl RunResult {
     /// Returns the checker that decided a verdict other than valid, with its first anomaly or else its summary.
     pub fn reason(&self) -> Option<String> {
         reason(&self.analysis.reports, self.verdict())
+    }
+
+    /// Returns the course of its first anomaly.
+    pub(crate) fn course(&self) -> Option<Course> {
+        let RunResult { analysis, history, observations, .. } = self;
+        let sources = Sources { analysis, history, observations, run: Some(&self.run_directory.path) };
+        let first = analysis.reports.iter().find_map(|it| it.anomalies.first())?;
+        Some(history::naming::with_nodes(&self.file.application.nodes, || sources.course(first)))
     }
 
     pub(crate) fn decision(&self) -> Option<(&str, &str)> {

@@ -18,6 +18,9 @@ pub struct Cause {
     /// Whether the operations of the run were given, as those of a shrunk run are.
     #[serde(default)]
     pub has_given_operations: bool,
+    /// What happens where the chance rises or, without such a moment, what the anomaly follows from.
+    #[serde(default)]
+    pub answer: String,
 }
 
 /// The branches from one moment.
@@ -51,8 +54,12 @@ impl Cause {
         pairs.rev().max_by(|a, b| rise(a).total_cmp(&rise(b))).filter(|pair| rise(pair) > 0.25)
     }
 
-    /// Returns what the moments show, as a sentence.
+    /// Returns what the moments show, and the answer.
     pub fn conclusion(&self) -> String {
+        format!("{} {}", self.chances(), self.answer).trim().to_owned()
+    }
+
+    fn chances(&self) -> String {
         let share = |it: Moment| format!("{} of {}", it.failed, it.branches);
         match (self.jump(), self.moments.first()) {
             (Some([before, after]), _) => format!(
@@ -63,6 +70,12 @@ impl Cause {
                 share(after)
             ),
             (None, Some(first)) if first.chance() > 0.5 => {
+                if !self.answer.is_empty() {
+                    return format!(
+                        "It needs no rare timing: {} branches from the beginning have it, too.",
+                        share(*first)
+                    );
+                }
                 let advice = match self.has_given_operations {
                     true => "The operations and faults of this run cause it under other seeds as well.",
                     false => "Shrink the run, and try again.",

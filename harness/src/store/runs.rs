@@ -23,6 +23,8 @@ pub struct ListedRun {
     pub test: TestFile,
     /// The verdict of the run; `None` if the run has not ended, or was killed.
     pub verdict: Option<Verdict>,
+    /// The name of its first anomaly; empty if it has none.
+    pub anomaly: String,
     /// The time since the last event of the run.
     pub age: Duration,
     /// The size of all files of the run, in bytes.
@@ -33,6 +35,8 @@ pub struct ListedRun {
 #[derive(Deserialize)]
 struct VerdictOnly {
     verdict: Verdict,
+    #[serde(default)]
+    reports: serde_json::Value,
 }
 
 /// Returns all recorded runs in the directory `store` (see `--store`), the newest first. There are none if it does not exist.
@@ -79,12 +83,15 @@ fn read(store: &Path, path: PathBuf) -> Option<ListedRun> {
     let test = serde_json::from_slice(&files::optional(files::read(&run.path, "test.json"))?).ok()?;
     let verdict = files::optional(files::read(&run.path, "verdict.json"));
     let verdict = verdict.and_then(|bytes| serde_json::from_slice::<VerdictOnly>(&bytes).ok());
+    let mut reports = verdict.iter().filter_map(|it| it.reports.as_array()).flatten();
+    let anomaly = reports.find_map(|it| it["anomalies"][0]["name"].as_str()).unwrap_or_default().to_owned();
     let changed = files::metadata(&run.path, HISTORY_FILE)
         .or_else(|_| fs::metadata(&run.path))
         .ok()?
         .modified()
         .ok()?;
     Some(ListedRun {
+        anomaly,
         store: store.to_owned(),
         test,
         verdict: verdict.map(|only| only.verdict),

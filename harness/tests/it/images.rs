@@ -10,13 +10,24 @@ use std::process::Command;
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/images");
 const OF_STORE: &str = "/usr/bin/redis-{server,cli}";
 const OF_SHOP: &str = "/usr/bin/{python3,redis-server} /usr/sbin/{gosu,nginx} /sbin/ldconfig /etc/ld.so.cache /usr/lib/{python3.*,postgresql} \
-                       /usr/share/{postgresql,zoneinfo/UTC} /usr/lib/python3/dist-packages/{psycopg,typing_extensions.py}";
+                       /usr/share/{postgresql,zoneinfo/UTC} /usr/lib/python3/dist-packages/{grpc,psycopg,six.py,typing_extensions.py}";
 const STORE: &str = r#"name = "store"
     compose = "view.yaml"
     roles.store = 1
     client = { driver = "redis", role = "store", port = 6379 }
     guarantees = { set = "all", faults = ["kill", "crash:lost"] }
     check = [{ name = "assertions", assertions = true }]"#;
+const IN_IMAGE: &str = r#"name = "store"
+    nodes = 1
+    cluster.simulate_image = true
+    client.driver = "redis"
+    guarantees = { set = "all", faults = ["kill", "crash"] }
+    [[process]]
+    name = "redis"
+    user = "service"
+    setup = ["cat", "bound/file"]
+    start = ["redis-server", "--protected-mode", "no", "--dir", "{{ data }}", "--appendonly", "yes", "--appendfsync", "always"]
+    ports.client = 6379"#;
 
 /// A project with an image of its own, which is removed on drop.
 struct Services(Project);
@@ -71,7 +82,7 @@ fn simulated_containers_see_what_those_of_an_engine_see() {
         "test --compose view.yaml --on sim --time-limit 300ms --nemesis none -- redis-cli -p 16379 ping";
     let warnings = project.expect(0, test).err;
     assert!(warnings.contains("store has exited, and its restart policy has started it again"), "{warnings}");
-    assert!(warnings.contains("the assertions of the services were not checked"), "{warnings}");
+    assert_eq!(project.reports()["assertions"]["summary"], "0 of 1 assertions failed");
     assert_eq!(fs::read_to_string(project.path("bound/file")).unwrap(), "mine\n");
 
     let real = services.shell(". ./.env; docker compose -f view.yaml -p $IMAGE run --rm -T view");
@@ -105,9 +116,37 @@ fn volumes_of_simulated_containers_keep_only_synced_data_and_runs_repeat_for_any
 }
 
 #[test]
+#[ignore = "real: needs root, Docker, Compose and Redis"]
+fn containers_run_the_test_commands_of_antithesis_and_their_layers_lose_power() {
+    let services @ Services(project) = &Services::with_image_of(OF_STORE);
+    services.shell("mkdir template; for it in first {parallel,serial,singleton}_driver anytime eventually finally; do ln commands.sh template/${it}_a; done");
+    let test = |seed| {
+        format!(
+            "test --compose counter.yaml --on sim --seed {seed} --time-limit 10s --nemesis crash:lost,sparse --nemesis-interval 2s"
+        )
+    };
+    for seed in 1..=4 {
+        assert!(project.expect(0, &test(seed)).out.contains("never held: \"the count is negative\""));
+    }
+    assert_eq!(services.shell("sort -u store/*/2*/nodes/*/commands/*.start").lines().count(), 7);
+
+    services.shell("echo SYNC=no >>.env");
+    assert!(project.expect(1, &test(1)).out.contains("has failed on client-1 at "));
+    assert!(project.expect(1, "replay store/latest").out.contains("event for event"));
+    services.shell("sed -i '/^assert()/i exit 3' template/{finally,eventually}_a; echo SYNC=always >>.env");
+    assert!(project.expect(1, &test(1)).out.contains("ended with exit status 3"));
+
+    // The processes of a definition run in an image too.
+    project
+        .write("app.toml", &format!("image = '{}'\n{IN_IMAGE}", services.shell(". ./.env; printf $IMAGE")));
+    project.expect(0, "test app.toml --on sim --seed 1 --rate 20 --time-limit 3s --nemesis-interval 1s --nemesis crash:lost,kill:terminate,sparse");
+}
+
+#[test]
 #[ignore = "soak: runs five services many times"]
 fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs() {
     let services @ Services(project) = &Services::with_image_of(OF_SHOP);
+    services.shell("openssl req -x509 -newkey ed25519 -nodes -subj /CN=pay -keyout pay.pem -out pay.pem; chmod 644 pay.pem");
     project.write(
         "app.toml",
         "name = 'shop'\ncompose = 'shop.yaml'\nroles = { api = 1, db = 1, front = 1, pay = 1, queue = 1 }\n\
@@ -118,7 +157,13 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
         services.twice(&format!("test app.toml --on sim --seed {seed} --time-limit 15s {faults}"));
     }
 
-    for (bug, symptom) in [("retry", "charges=2"), ("job", "jobs=0")] {
+    for (bug, symptom) in [
+        ("grpc", "charges=[3-9]"),
+        ("https", "charges=[3-9]"),
+        ("job", "jobs=0"),
+        ("cache", "paid=0"),
+        ("race", "receipts=equal"),
+    ] {
         services.shell(&format!("echo BUG={bug} >>.env"));
         project.expect(1, &format!("search --compose shop.yaml --store {bug} --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
         services.shell(&format!("grep -r --include verdict.json {symptom} {bug}"));

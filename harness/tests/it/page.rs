@@ -18,7 +18,7 @@ pub fn opened(page: &Path, script: &str) -> Value {
     let text = fs::read_to_string(page).expect("there is a page");
     let probe = format!(
         "<pre id=\"result\"></pre><script>(async () => {{
-           while (!window.report && !document.getElementById('page').textContent.includes('cannot be shown')) await new Promise(done => setTimeout(done, 20));
+           while (!window.report && document.getElementById('page')?.textContent.includes('cannot be shown') === false) await new Promise(done => setTimeout(done, 20));
            const result = await (async () => {{ {script} }})();
            document.getElementById('result').textContent = encodeURIComponent(JSON.stringify(result));
          }})()</script></body>"
@@ -176,4 +176,24 @@ fn soak_values_of_a_history_are_never_interpreted() {
                            shown: document.querySelector('#anomaly').textContent.includes('<' + '/script><img') };";
     let found = opened(&page, script);
     assert_eq!(found, json!({"title": true, "images": 0, "shown": true}));
+}
+
+#[test]
+#[ignore = "soak: needs Chromium"]
+fn soak_the_page_of_a_sweep_leads_to_the_faults_of_its_finding() {
+    let store = TempDir::new().expect("there is a temporary directory");
+    let line = "sweep raft --bug no-sync --workload set --seeds 5 --no-shrink -- --black-box --time-limit 5s --nemesis crash:lost:all --nemesis-interval 1s";
+    let out = run(&Vec::from_iter(line.split(' ')), store.path()).out;
+    let page = out.lines().find_map(|line| line.strip_prefix("report:")).expect("it names its page");
+
+    let link = opened(Path::new(page.trim()), "return document.querySelector('.finding a').pathname");
+    let course =
+        opened(Path::new(link.as_str().unwrap()), "return document.querySelector('#course').innerText");
+    assert!(
+        course
+            .as_str()
+            .and_then(|it| it.split_once("unsynced records lost"))
+            .is_some_and(|(before, _)| before.contains(" add k")),
+        "{course}"
+    );
 }

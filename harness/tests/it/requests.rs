@@ -216,6 +216,22 @@ fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
 }
 
 #[test]
+#[ignore = "real: needs Python, curl and namespaces"]
+fn steps_in_the_simulator_tries_pairs_and_statuses_that_follow_the_execution() {
+    let bank = Bank::new();
+    let mut command = bank.command("steps bank.toml --on sim --pairs --set bug=charges-again --set worker=no-work --nemesis request:status:executed=true");
+    command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/7"]);
+    let out = bank
+        .expect(
+            1,
+            &mut command,
+            "; then front → ledger: POST /charges/7  status:executed=true  BREAKS: nothing is charged twice",
+        )
+        .out;
+    assert!(!out.contains("unknown") && out.contains("--step 3:request:status"), "{out}");
+}
+
+#[test]
 #[ignore = "real: needs root, Python, pytest and curl"]
 fn the_faults_of_a_test_in_python_end_with_it() {
     let bank = Bank::new();
@@ -224,7 +240,7 @@ fn the_faults_of_a_test_in_python_end_with_it() {
     bank.expect(
         0,
         command.env("PYTHONPATH", format!("{BINDINGS}/python")).env("PYTHONDONTWRITEBYTECODE", "1"),
-        "4 passed",
+        "5 passed",
     );
 }
 

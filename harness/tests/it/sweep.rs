@@ -38,6 +38,43 @@ fn verdicts(store: &Path) -> (BTreeMap<String, String>, PathBuf) {
 }
 
 #[test]
+fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
+    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let sweep = |code, store: &str, more: &str| {
+        project
+            .expect(code, &format!("sweep raft --store {store} {more} {}", OPTIONS[2..].join(" ")))
+            .transcript()
+    };
+    let file = |store: &str, name: &str| {
+        fs::read_to_string(verdicts(&project.path(store)).1.join(name)).expect(name)
+    };
+    sweep(1, "first", "--bug stale-local-reads --seeds 3");
+    project.write("known-findings.toml", &file("first", "new-findings.toml"));
+    assert!(sweep(254, "refused", "--seeds 1").contains("line 1: give it a `reason`"));
+
+    project.write("NAME.tribunal", &file("first", "smallest/latest/bug.tribunal"));
+    project.write(
+        "known-findings.toml",
+        &file("first", "new-findings.toml").replace("\"\"", "'<b>'").replace("# run", "run"),
+    );
+    let known = sweep(0, "known", "--bug stale-local-reads --seeds 4-9 --fail-fast");
+    assert!(known.contains("6 runs") && known.contains("<b>: still there"), "{known}");
+    project.expect(0, &format!("merge {}", verdicts(&project.path("known")).1.display()));
+    assert!(file("known", "findings.xml").contains("name=\"&lt;b&gt;\"><skipped"));
+
+    assert!(
+        sweep(0, "unseen", "--bug stale-local-reads --workload set --seeds 1")
+            .contains("still there, in its stored run")
+    );
+    assert!(sweep(1, "new", "--bug overdraws --workload bank --seeds 3 --no-shrink").contains("<b>: gone"));
+    let page = file("new", "report.html");
+    assert!(
+        page.split_once("&lt;b&gt;").is_some_and(|(above, _)| above.contains("bank: negative balance")),
+        "{page}"
+    );
+}
+
+#[test]
 fn a_killed_sweep_is_resumed_and_shards_give_the_same_results() {
     let stores = [(); 4].map(|()| TempDir::new().expect("there is a temporary directory"));
     let [whole, killed, one, other] = &stores;

@@ -131,6 +131,8 @@ pub enum Command {
         #[command(flatten)]
         args: MergeArgs,
         #[command(flatten)]
+        known: super::KnownArgs,
+        #[command(flatten)]
         corpus: CorpusArgs,
         #[command(flatten)]
         output: Output,

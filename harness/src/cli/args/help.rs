@@ -77,6 +77,28 @@ const RARE_OPTIONS: [(&str, &[&str]); 4] = [
     ("sweep", &["max-anomalies", "no-shrink", "no-swarm", "trust"]),
 ];
 
+/// The options that a command accepts only because it shares them with others.
+const UNUSED_OPTIONS: [(&str, &[&str]); 2] = [
+    ("clean", &["containers", "compose", "image", "manifests", "selector", "allow", "unprivileged"]),
+    (
+        "steps",
+        &[
+            "workload",
+            "expect",
+            "keys",
+            "key-dist",
+            "ops-per-key",
+            "txn-length",
+            "lease",
+            "rate",
+            "concurrency",
+            "bug",
+            "retry",
+            "operations",
+        ],
+    ),
+];
+
 /// Returns the command line of the program with its help laid out.
 pub fn laid_out(program: Command) -> Command {
     let mut template = "{about}\n\n{usage-heading} {usage}\n\n".to_owned();
@@ -121,6 +143,13 @@ fn shortened(command: Command) -> Command {
     };
     let command =
         command.mut_args(|option| if is_rare(&option) { option.hide_short_help(true) } else { option });
+    let unused = UNUSED_OPTIONS
+        .iter()
+        .find(|(name, _)| *name == command.get_name())
+        .map_or(&[][..], |(_, unused)| unused);
+    let command = command.mut_args(|it| {
+        if it.get_long().is_some_and(|name| unused.contains(&name)) { it.hide(true) } else { it }
+    });
 
     let after = command.get_after_help().map(ToString::to_string);
     let has_examples = after.as_ref().is_some_and(|text| text.starts_with("Examples:"));

@@ -198,6 +198,15 @@ pub struct MoreSweepArgs {
     /// Print the manifest instead of submitting it
     #[arg(long, requires = "kubernetes", help_heading = KUBERNETES)]
     pub dry_run: bool,
+    #[command(flatten)]
+    pub known: KnownArgs,
+}
+
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct KnownArgs {
+    /// Fail only for findings that are not in this file [default: known-findings.toml]
+    #[arg(id = "known", long = "known", value_name = "FILE")]
+    pub file: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Default, clap::Args)]

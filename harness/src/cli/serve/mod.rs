@@ -216,13 +216,22 @@ fn list(site: &Site<'_>, query: &str) -> Result<PageResponse, HarnessError> {
     let args = site.args;
     if let Some((_, name)) = form_urlencoded::parse(query.as_bytes()).find(|(field, _)| field == "sweep") {
         let Some(sweep) = find_sweep(args, &name)? else { return Ok(missing()) };
-        return Ok(html(pages::list(&kept_runs::of_sweep(&sweep)?, &[], query, site)));
+        return Ok(html(pages::list(
+            &kept_runs::of_sweep(&sweep)?,
+            &[],
+            query,
+            site,
+            &pages::findings(&sweep, site),
+        )));
     }
     let (runs, sweeps) = (runs::all(&args.store)?, kept_runs::sweeps(&args.store)?);
-    let sweeps = sweeps.iter().map(|sweep| kept_runs::of_sweep(sweep)).collect::<Result<Vec<_>, _>>()?;
-    Ok(match runs.is_empty() && sweeps.iter().all(Vec::is_empty) {
+    let sweeps = sweeps
+        .into_iter()
+        .map(|sweep| kept_runs::of_sweep(&sweep).map(|runs| (sweep, runs)))
+        .collect::<Result<Vec<_>, _>>()?;
+    Ok(match runs.is_empty() && sweeps.is_empty() {
         true => reloaded(html(pages::no_runs(args))),
-        false => html(pages::list(&runs, &sweeps, query, site)),
+        false => html(pages::list(&runs, &sweeps, query, site, "")),
     })
 }
 

@@ -3,12 +3,13 @@
 use super::admission::Keys;
 use crate::cli::args::ServeArgs;
 use crate::cli::runs::{count_states, megabytes};
-use crate::report::markup::page;
+use crate::explore::sweep::{findings::Triage, report::Report, results};
+use crate::report::markup::{self, page};
 use crate::store::runs::ListedRun;
 use minijinja::context;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 
 /// The title of the list of runs.
 const TITLE: &str = "Runs of Tribunal";
@@ -38,9 +39,7 @@ pub fn place(path: &Path, args: &ServeArgs) -> String {
 /// Returns the address of the page of the run at this [place]. Users may have renamed directories, also with spaces or `%`.
 fn run_address(place: &str, site: &Site<'_>) -> String {
     let key = site.keys.map(|keys| format!("/{}", keys.of_run(place))).unwrap_or_default();
-    let part = |name: &str| form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
-    // Only in forms, `+` is a space.
-    format!("{key}/run/{}", place.split('/').map(part).collect::<Vec<_>>().join("/").replace('+', "%20"))
+    format!("{key}/run/{}", markup::address(place))
 }
 
 /// Returns the path of an address without percent-encoding.
@@ -72,8 +71,14 @@ pub fn no_runs(args: &ServeArgs) -> String {
 
 /// Returns the web page with the list of runs, and of the sweeps that have kept other runs. `query`, the part of its address
 /// after `?`, selects runs by `system`, `workload`, `verdict` and `since` (a date), such as `system=raft&since=2026-03-14`, and
-/// names the sweep to which all runs belong, if any.
-pub fn list(runs: &[ListedRun], sweeps: &[Vec<ListedRun>], query: &str, site: &Site<'_>) -> String {
+/// names the sweep to which all runs belong, if any. The HTML `above` precedes the list.
+pub fn list(
+    runs: &[ListedRun],
+    sweeps: &[(PathBuf, Vec<ListedRun>)],
+    query: &str,
+    site: &Site<'_>,
+    above: &str,
+) -> String {
     let wanted: BTreeMap<String, String> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
     let wants = |field: &str, value: &str| {
         wanted.get(field).is_none_or(|wanted| wanted.is_empty() || wanted == value)
@@ -91,19 +96,26 @@ pub fn list(runs: &[ListedRun], sweeps: &[Vec<ListedRun>], query: &str, site: &S
         ("workload", values(|run| run.test.workload.clone())),
         ("verdict", values(ListedRun::state)),
     ];
-    let sweep = |runs: &Vec<ListedRun>| {
-        let (store, size) = (&runs.first()?.store, megabytes(runs.iter().map(|run| run.bytes).sum()));
-        Some(
-            context! { size, states => count_states(runs), address => list_address(store, site), place => place(store, site.args) },
-        )
+    let sweep = |(store, runs): &(PathBuf, Vec<ListedRun>)| {
+        let size = megabytes(runs.iter().map(|run| run.bytes).sum());
+        context! { size, states => count_states(runs), address => list_address(store, site), place => place(store, site.args) }
     };
     let (runs, sweeps): (Vec<_>, Vec<_>) =
-        (shown.map(|run| row(run, site)).collect(), sweeps.iter().filter_map(sweep).collect());
-    page(
-        TITLE,
+        (shown.map(|run| row(run, site)).collect(), sweeps.iter().map(sweep).collect());
+    let list = markup::filled(
         include_str!("list.html"),
         context! { wanted, filters, runs, sweeps, base => site.base(), can_delete => site.args.allow_delete && site.may_delete },
-    )
+    );
+    markup::framed(TITLE, &format!("{above}{list}"))
+}
+
+/// Returns the findings of a sweep, which may be in progress, as its own page has them.
+pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
+    let (triage, link) =
+        (Triage::read(&[sweep.to_owned()]), |run: &Path| Some(run_address(&place(run, site.args), site)));
+    let found =
+        results::read(sweep).map(|results| Report::new(&results, &triage).html(&link, &triage.places));
+    found.unwrap_or_else(|error| markup::escaped(&error.to_string())) + "<h2>Runs</h2>"
 }
 
 /// Returns what the templates show of a run.
@@ -117,7 +129,7 @@ fn row(run: &ListedRun, site: &Site<'_>) -> minijinja::Value {
         test.seed,
         test.bug.as_deref().unwrap_or_default(),
     );
-    context! { cells, size => megabytes(run.bytes), address => run_address(&place, site), place }
+    context! { cells, anomaly => run.anomaly, size => megabytes(run.bytes), address => run_address(&place, site), place }
 }
 
 /// Returns the web page with two runs side by side and the differences of their configurations; without two runs, the page asks
@@ -144,7 +156,6 @@ mod tests {
     use super::*;
     use crate::cli::args::{Command, commands};
     use crate::store::run_directory::RunDirectory;
-    use std::path::PathBuf;
     use std::time::Duration;
 
     fn run(place: &str) -> ListedRun {
@@ -154,6 +165,7 @@ mod tests {
             run_directory: RunDirectory { path: Path::new("store").join(place) },
             test: serde_json::from_str(test).unwrap(),
             verdict: None,
+            anomaly: String::new(),
             age: Duration::ZERO,
             bytes: 0,
         }

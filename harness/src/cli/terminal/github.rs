@@ -24,12 +24,16 @@ pub fn publish(name: &str, analysis: &Analysis, reproduce: Option<&str>) {
 }
 
 /// Shows the results of many runs in GitHub Actions, if this program runs there: an annotation for each group of equal
-/// anomalies (its name, its exit code, and the command that repeats its first run), and the plain text `page` as a summary.
+/// anomalies (its name, its exit code, and its text), and the plain text `page` as a summary.
 pub fn publish_groups(groups: impl Iterator<Item = (String, Exit, String)>, page: &str) {
     if is_here() {
-        for (name, exit, command) in groups {
-            let level = if exit == Exit::Unknown { "warning" } else { "error" };
-            terminal::print_unescaped(&line(level, &name, &format!("Reproduce: {command}")));
+        for (name, exit, text) in groups {
+            let level = match exit {
+                Exit::Valid => "notice",
+                Exit::Unknown => "warning",
+                _ => "error",
+            };
+            terminal::print_unescaped(&line(level, &name, &text));
         }
         append(&code_block(page));
     }

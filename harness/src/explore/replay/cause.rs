@@ -10,7 +10,7 @@ use crate::spec::{Branch, TestSpec};
 use crate::store::cause::{Cause, Moment};
 use checkers::Report;
 use cluster::HarnessError;
-use history::{Phase, Time};
+use history::{Event, Phase, Time};
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -44,7 +44,11 @@ impl Replay<'_> {
 
         // A branch must begin in the main phase, which a violated invariant ends early.
         let history = &repeated.history;
-        let last_call = history.ops().map(|op| history.entries()[op.invoked].time);
+        let last_call = history
+            .entries()
+            .iter()
+            .filter(|it| matches!(it.event, Event::Invoke { .. } | Event::Inject(_)))
+            .map(|it| it.time);
         let main_end = [Phase::Heal, Phase::Final]
             .into_iter()
             .find_map(|phase| history.began(phase))
@@ -52,7 +56,7 @@ impl Replay<'_> {
         let end = last_call
             .filter(|time| *time < main_end)
             .max()
-            .ok_or_else(|| refused("the run has no operations"))?;
+            .ok_or_else(|| refused("the run has neither operations nor faults"))?;
         let begin = self
             .run
             .spec
@@ -79,7 +83,13 @@ impl Replay<'_> {
         let cause = search(wanted.1.clone(), period, measure);
 
         listener.status("");
-        cause.map(|cause| Cause { has_given_operations: self.run.spec.operations.is_some(), ..cause })
+        cause.map(|cause| Cause {
+            answer: history::naming::with_nodes(&repeated.file.application.nodes, || {
+                answer(&cause, repeated)
+            }),
+            has_given_operations: self.run.spec.operations.is_some(),
+            ..cause
+        })
     }
 
     fn reports_of_branch(&self, at: Time, seed: u32, stop: &AtomicBool) -> Result<Vec<Report>, HarnessError> {
@@ -102,13 +112,52 @@ impl Replay<'_> {
     }
 }
 
+/// Names the event at which the chance rises, and a write that a power cut has found unsynced.
+fn answer(cause: &Cause, run: &RunResult) -> String {
+    let moments = run.course().map(|it| it.moments).unwrap_or_default();
+    let unsynced = moments.iter().find(|it| it.is_loss).and_then(|cut| {
+        let write = moments
+            .iter()
+            .rfind(|it| it.is_acknowledgement && it.time <= cut.time + std::time::Duration::from_millis(5))?;
+        Some(format!(
+            "A write was acknowledged ({}), and a power cut then lost data that was never synced: {}.",
+            write.line(),
+            cut.line()
+        ))
+    });
+    let Some([from, to]) = cause.jump().map(|pair| pair.map(|it| it.time)) else {
+        let faults = Vec::from_iter(moments.iter().filter(|it| it.evidence.is_some()).map(|it| it.line()));
+        return unsynced
+            .or((!faults.is_empty()).then(|| format!("The nearest faults: {}.", faults.join("; "))))
+            .unwrap_or_default();
+    };
+
+    // A fault says more than an operation. Without either, the delay of a message or the order of threads has decided.
+    let between = run.history.entries().iter().filter(|it| (from..=to).contains(&it.time));
+    let fault = between.clone().find(|it| matches!(it.event, Event::Inject(_) | Event::Died { .. }));
+    let line = |it: &history::TimedEvent| format!("{} {:.200}", it.time, it.event.to_string());
+    let event = moments
+        .iter()
+        .find(|it| (from..=to).contains(&it.time))
+        .map(|it| it.line())
+        .or(fault.or(between.clone().next()).map(line));
+    let next = moments.iter().find(|it| it.time > to).map(|it| {
+        format!("The history has no event then, so messages or threads decide what follows: {}.", it.line())
+    });
+    Vec::from_iter(
+        event.map(|it| format!("That is when this happens: {it}.")).or(next).into_iter().chain(unsynced),
+    )
+    .join(" ")
+}
+
 /// Measures the chance at both ends of a period in milliseconds, and then wherever it jumps. `measure` returns `None` to give up.
 fn search(
     anomaly: String,
     [begin, end]: [u64; 2],
     mut measure: impl FnMut(Time) -> Result<Option<Moment>, HarnessError>,
 ) -> Result<Cause, HarnessError> {
-    let mut cause = Cause { anomaly, moments: Vec::new(), has_given_operations: false };
+    let mut cause =
+        Cause { anomaly, moments: Vec::new(), has_given_operations: false, answer: String::new() };
     let mut due = if end > begin { vec![end, begin] } else { vec![begin] };
 
     while let Some(moment) = due.pop().map(|time| measure(Time::from_millis(time))).transpose()?.flatten() {

@@ -14,7 +14,7 @@ mod windows;
 
 use crate::backends::{Cost, Properties};
 use crate::check::analyze::Analysis;
-use crate::check::rules;
+use crate::check::{rules, signs};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
 use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
@@ -27,7 +27,7 @@ use cluster::HarnessError;
 use found_anomaly::FoundAnomaly;
 use history::{History, Time};
 use minimize::minimize;
-use nemesis::internal::Need;
+use nemesis::internal::{Need, Step};
 use rayon::prelude::*;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -89,6 +89,8 @@ pub struct Limits {
     pub tries: Option<u32>,
     /// Ends it.
     pub stop: Arc<AtomicBool>,
+    /// The symptom whose anomaly it keeps, if not the first.
+    pub symptom: Option<String>,
 }
 
 /// An anomaly, as far as it must be the same in a smaller run.
@@ -112,6 +114,8 @@ pub struct Search {
     runs_programs: bool,
     /// Whether a check of the definition has found the anomaly.
     is_rule: bool,
+    /// Whether it matters most which kinds of faults are needed.
+    seeks_kinds: bool,
     /// The number of runs that may end without the anomaly before a candidate is given up; `None` to choose it by the
     /// candidate.
     tries: Option<u32>,
@@ -144,7 +148,7 @@ impl Search {
         analysis: &Analysis,
         limits: Limits,
     ) -> Result<Search, String> {
-        let (report, anomaly) = first_anomaly(&analysis.reports)
+        let (report, anomaly) = first_anomaly(&analysis.reports, limits.symptom.as_ref())
             .ok_or_else(|| format!("its verdict is {}, so there is no anomaly to keep", analysis.verdict))?;
         let target = test.spec.on.properties();
         let time_budget = if target.cost == Cost::High { COSTLY_TIME_BUDGET } else { TIME_BUDGET };
@@ -171,6 +175,7 @@ impl Search {
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
             best: Candidate::default(),
             is_rule: file.application.checks.contains(&report.checker),
+            seeks_kinds: limits.symptom.is_some(),
             has_roles: !file.application.nodes.is_empty() && !runs_programs,
             runs_programs,
             base: test.with(without_parts),
@@ -250,6 +255,9 @@ impl Search {
         self.tries = if begins_quickly { Some(1) } else { tries };
         if !self.is_costly() {
             self.leave_out_unrelated(first);
+        }
+        if self.seeks_kinds {
+            self.leave_out_kinds();
         }
         self.leave_out();
 
@@ -356,6 +364,16 @@ impl Search {
         let parts = first.parts.map(|operations| Candidate { operations, ..self.best.clone() });
         let mut candidates = parts.into_iter().flat_map(|part| [part.clone().compact(LONGEST_PAUSE), part]);
         candidates.find(|part| part.size() < self.best.size() && self.accept(part.clone()).is_some());
+    }
+
+    /// Leaves out all faults of a group at once, so that a search which runs out of time has only needed ones.
+    fn leave_out_kinds(&mut self) {
+        let group = |step: &Step| signs::group_of(step.action.kind().name()).to_owned();
+        for left_out in std::collections::BTreeSet::from_iter(self.best.faults.iter().map(group)) {
+            let mut fewer = self.best.clone();
+            fewer.faults.retain(|step| group(step) != left_out);
+            self.accept(fewer);
+        }
     }
 
     fn leave_out_faults(&mut self) {
@@ -544,8 +562,12 @@ pub fn size_text((operations, faults): (usize, usize)) -> String {
     format!("{}, {}", counted(operations, "operation", "operations"), counted(faults, "fault", "faults"))
 }
 
-/// Returns the first anomaly that a client observed, or else any other.
-fn first_anomaly(reports: &[Report]) -> Option<(&Report, &Anomaly)> {
+/// Returns the first anomaly with this symptom, or else the first that a client observed, or else any other.
+fn first_anomaly<'r>(reports: &'r [Report], symptom: Option<&String>) -> Option<(&'r Report, &'r Anomaly)> {
     let invalid = reports.iter().filter(|report| report.verdict == Verdict::Invalid);
-    invalid.flat_map(|report| report.anomalies.first().map(|anomaly| (report, anomaly))).next()
+    let mut all = invalid.flat_map(|report| report.anomalies.iter().map(move |anomaly| (report, anomaly)));
+    let wanted = symptom.and_then(|symptom| {
+        all.clone().find(|(report, it)| signs::symptoms(&report.checker, it).contains(symptom))
+    });
+    wanted.or_else(|| all.next())
 }

@@ -18,8 +18,12 @@ impl Search {
     /// Repeats a test with ever fewer of the strikes that have hit, in their order. The last run with the anomaly becomes the best.
     pub(super) fn bisect_strikes(&mut self, test: &Test, hits: &[String]) {
         let (mut low, mut high) = (0, hits.len() + 1);
+        // A suite ends its run when it fails, so the cause is among the last strikes.
+        let mut stride = if self.is_rule && self.best.operations.main.is_empty() { 2 } else { high };
+
         while low < high && !self.is_over() {
-            let count = (low + high) / 2;
+            let count = low.midpoint(high).max(high.saturating_sub(stride));
+            stride = stride.saturating_mul(4);
             self.runs += 1;
             (self.status)(&format!("run {}: trying the first {count} of {} strikes", self.runs, hits.len()));
 

@@ -41,6 +41,8 @@ pub struct Ended {
     pub assertions: BTreeMap<String, bool>,
     #[serde(default)]
     pub reach: Reach,
+    #[serde(default)]
+    pub signs: crate::check::signs::Signs,
     pub explored: Option<Explored>,
 }
 

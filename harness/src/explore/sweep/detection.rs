@@ -34,12 +34,24 @@ pub fn table(results: &[TestLine]) -> String {
         "\n{found} of {} found. Seeds until each was found:\n\n",
         counted(searches.len(), "bug was", "bugs were")
     );
-    let _ = writeln!(page, "| Bug | Test | Found | Median | Worst | First anomaly |");
-    let _ = writeln!(page, "|---|---|---|---|---|---|");
+    let mut rows = vec![["bug", "test", "found", "median", "worst", "first anomaly"].map(str::to_owned)];
     for ((_, bug, options), search) in &searches {
         let median = search.median().map_or_else(|| format!("> {}", search.since), |seeds| seeds.to_string());
-        let (found, worst, anomaly) = (search.found(), search.worst(), &search.anomaly);
-        let _ = writeln!(page, "| {bug} | {options} | {found} | {median} | {worst} | {anomaly} |");
+        rows.push([
+            bug.clone(),
+            options.clone(),
+            search.found(),
+            median,
+            search.worst(),
+            search.anomaly.clone(),
+        ]);
+    }
+
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    for row in &rows {
+        let line: String =
+            row.iter().enumerate().map(|(column, cell)| format!("  {cell:0$}", width(column))).collect();
+        let _ = writeln!(page, "{}", line.trim_end());
     }
     page
 }
@@ -133,12 +145,13 @@ mod tests {
         results.reverse();
         results.extend((1..=7).map(|seed| line("vote-not-persisted", seed, "unknown")));
         let table = table(&results);
-        let rows: Vec<&str> = table.lines().skip(5).collect();
+        let rows =
+            Vec::from_iter(table.lines().skip(4).map(|it| Vec::from_iter(it.split_whitespace()).join(" ")));
         assert_eq!(
             rows,
             [
-                "| vote-not-persisted | raft --swarm | 0 of 7 | > 7 | > 7 |  |",
-                "| double-vote | raft --swarm | 3 of 20 | 3 | > 9 | linearizable: 3 |"
+                "vote-not-persisted raft --swarm 0 of 7 > 7 > 7",
+                "double-vote raft --swarm 3 of 20 3 > 9 linearizable: 3"
             ]
         );
         assert!(table.starts_with("\n1 of 2 bugs"), "{table}");
@@ -151,7 +164,7 @@ mod tests {
         let separate = table(std::slice::from_ref(&joined));
         joined.test.splice(2..6, ["--on=sim", "--bug=double-vote"].map(str::to_owned));
         assert_eq!(table(&[joined]), separate);
-        assert!(separate.contains("| double-vote | raft --swarm | 1 of 1 |"), "{separate}");
+        assert!(separate.contains("double-vote  raft --swarm  1 of 1"), "{separate}");
     }
 
     #[test]
@@ -160,12 +173,13 @@ mod tests {
         let found = (1..).zip(verdicts).map(|(seed, verdict)| line("double-vote", seed, verdict));
         let failed = (1..=3).map(|seed| line("vote-not-persisted", seed, "error"));
         let table = table(&found.chain(failed).collect::<Vec<_>>());
-        let rows: Vec<&str> = table.lines().skip(5).collect();
+        let rows =
+            Vec::from_iter(table.lines().skip(4).map(|it| Vec::from_iter(it.split_whitespace()).join(" ")));
         assert_eq!(
             rows,
             [
-                "| vote-not-persisted | raft --swarm | 0 of 0 (3 errors) | > 0 | > 0 |  |",
-                "| double-vote | raft --swarm | 1 of 2 (4 errors) | 2 | 2 | linearizable: 5 |"
+                "vote-not-persisted raft --swarm 0 of 0 (3 errors) > 0 > 0",
+                "double-vote raft --swarm 1 of 2 (4 errors) 2 2 linearizable: 5"
             ]
         );
     }

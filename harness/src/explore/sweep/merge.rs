@@ -58,9 +58,9 @@ impl Merged {
     }
 
     /// Returns the conclusion of the worst test. One without a result counts as unknown.
-    pub fn conclusion(&self) -> Conclusion {
+    pub fn conclusion(&self, known: &super::known::Known) -> Conclusion {
         let best = if self.missing > 0 { Conclusion::Unknown } else { Conclusion::Valid };
-        results::conclusion(&self.results).max(best)
+        results::conclusion(&self.results, known).max(best)
     }
 }
 
@@ -135,7 +135,7 @@ mod tests {
             let sweeps: Vec<PathBuf> = verdicts.iter().map(|verdict| sweep_with(verdict)).collect();
             let Merged { results, missing, .. } = Merged::of(&sweeps).unwrap();
             assert_eq!(
-                (results.len(), missing, results::conclusion(&results)),
+                (results.len(), missing, results::conclusion(&results, &Default::default())),
                 (1, 3, conclusion),
                 "{verdicts:?}"
             );

@@ -6,17 +6,21 @@
 pub(super) mod child;
 pub mod detection;
 pub mod directory;
+pub mod findings;
 mod guided;
 pub mod kept_runs;
+pub mod known;
 // Its archives need the crate `tar`.
 #[cfg(feature = "cli")]
 pub mod kubernetes;
 pub mod merge;
 mod one_test;
 pub mod plan;
+pub mod report;
 pub mod results;
+mod retry;
 mod shard;
-pub mod smallest;
+mod smallest;
 
 use super::{Conclusion, Listener};
 use crate::report::count::counted;
@@ -25,6 +29,7 @@ use crate::spec::{TestSpec, passwords};
 use child::Ended;
 use cluster::HarnessError;
 use guided::Guidance;
+use known::Known;
 use plan::SweepPlan;
 use results::{ResultsFile, Subject, TestLine};
 use serde::{Deserialize, Serialize};
@@ -52,6 +57,8 @@ pub struct Sweep {
     first_seeds: Mutex<BTreeMap<AnomalyOf, Option<u64>>>,
     /// What makes it a search.
     guidance: Option<Guidance>,
+    /// The findings that neither end it nor make it fail.
+    pub known: Known,
 }
 
 /// How many tests run at a time, and when no further one is started.
@@ -65,7 +72,7 @@ pub struct Limits {
 }
 
 /// What a sweep has found, together with its earlier attempts.
-pub struct Findings {
+pub struct Outcome {
     pub results: Vec<TestLine>,
     /// The number of tests that were not run.
     pub left: usize,
@@ -110,20 +117,29 @@ impl Shared {
     }
 
     /// Returns the line that shows the progress of a sweep.
-    fn progress(&self, sweep: &Sweep, begun: Instant) -> String {
+    fn progress(&self, sweep: &Sweep, begun: Instant, budget: Option<Duration>) -> String {
+        let rate = self.done as f64 / begun.elapsed().as_secs_f64();
+        let of_tests = sweep.left.len().saturating_sub(self.done) as f64 / rate;
+        let left = match budget
+            .map_or(of_tests, |it| it.saturating_sub(begun.elapsed()).as_secs_f64().min(of_tests))
+        {
+            seconds @ ..100.0 => format!(", {seconds:.0} s left"),
+            seconds if seconds.is_finite() => format!(", {:.0} min left", seconds / 60.0),
+            _ => String::new(),
+        };
+
         // Only its time ends a search.
         if sweep.guidance.is_some() {
             return format!(
-                "{} in {} s, {} invalid",
+                "{} in {} s, {} invalid{left}",
                 counted(self.done, "test", "tests"),
                 begun.elapsed().as_secs(),
                 self.invalid
             );
         }
 
-        let rate = self.done as f64 / begun.elapsed().as_secs_f64();
         format!(
-            "{} of {}, {} invalid, {rate:.1}/s",
+            "{} of {}, {} invalid, {rate:.1}/s{left}",
             self.done,
             counted(sweep.left.len(), "test", "tests"),
             self.invalid
@@ -154,7 +170,13 @@ impl Sweep {
             max_anomalies,
             first_seeds: Mutex::default(),
             guidance: None,
+            known: Known::default(),
         })
+    }
+
+    #[must_use]
+    pub fn knowing(self, known: Known) -> Sweep {
+        Sweep { known, ..self }
     }
 
     /// Returns the directory of the sweep.
@@ -175,14 +197,14 @@ impl Sweep {
     /// Runs the tests that are left on this machine, until none is left, a limit is reached, or `stop` is true.
     ///
     /// # Errors
-    /// If the harness failed before any test had a result. Later errors are part of the findings.
+    /// If the harness failed before any test had a result. Later errors are part of the outcome.
     pub fn run(
         &self,
         limits: Limits,
         stop: &AtomicBool,
         listener: &dyn Listener,
-    ) -> Result<Findings, HarnessError> {
-        self.findings(self.run_here(limits, stop, listener)?, stop)
+    ) -> Result<Outcome, HarnessError> {
+        self.outcome(self.run_here(limits, stop, listener)?, stop)
     }
 
     /// Returns the state in which the tests that are left begin.
@@ -194,7 +216,10 @@ impl Sweep {
             anomalies: BTreeMap::new(),
             failure: None,
         };
-        results::read(&self.directory)?.iter().for_each(|line| shared.count(line));
+        results::read(&self.directory)?
+            .iter()
+            .filter(|line| !self.known.excuses(line))
+            .for_each(|line| shared.count(line));
         Ok(shared)
     }
 
@@ -239,11 +264,11 @@ impl Sweep {
     }
 
     /// Collects all results after the tests have ended in this state.
-    fn findings(
+    fn outcome(
         &self,
         Shared { left, failure, .. }: Shared,
         stop: &AtomicBool,
-    ) -> Result<Findings, HarnessError> {
+    ) -> Result<Outcome, HarnessError> {
         let results = [results::read(&self.directory)?, self.file.unwritten()].concat();
         let failure = match failure {
             Some(failure) if results.is_empty() => return Err(failure),
@@ -253,8 +278,8 @@ impl Sweep {
         // Limits such as the time budget leave out tests on purpose, a signal does not.
         let is_cut_short = stop.load(Ordering::Relaxed) && !left.is_empty();
         let best = if is_cut_short { Conclusion::Unknown } else { Conclusion::Valid };
-        Ok(Findings {
-            conclusion: results::conclusion(&results).max(best),
+        Ok(Outcome {
+            conclusion: results::conclusion(&results, &self.known).max(best),
             results,
             left: left.len(),
             failure,
@@ -286,7 +311,7 @@ impl Sweep {
 
             let mut state = lock();
             self.finish(&mut state, (number, test), result, stop.load(Ordering::Relaxed));
-            listener.status(&state.progress(self, begun));
+            listener.status(&state.progress(self, begun, limits.time_budget));
         }
     }
 
@@ -304,8 +329,10 @@ impl Sweep {
             Ok(line) if is_stopped && line.verdict != "invalid" => state.left.push_back(test),
             Ok(line) => {
                 state.done += 1;
-                state.invalid += usize::from(line.verdict == "invalid");
-                state.count(&line);
+                if line.verdict == "invalid" && !self.known.excuses(&line) {
+                    state.invalid += 1;
+                    state.count(&line);
+                }
                 let written = self.file.add(&line);
                 state.failure = state.failure.take().or(written.err());
             }
@@ -330,6 +357,8 @@ impl Sweep {
         Ok(TestSpec {
             store: kept_runs::store_of(&self.directory, number),
             seed: results::seed(test),
+            // A known anomaly must not end a run before others show.
+            fail_fast: spec.fail_fast.or((!self.known.0.is_empty()).then_some(false)),
             ..spec
         })
     }
@@ -364,7 +393,7 @@ impl Sweep {
 
 /// Returns the record of a test with these arguments, which has ended after this time.
 fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) -> TestLine {
-    let Ended { verdict, reason, error, run, assertions, reach, .. } = ended;
+    let Ended { verdict, reason, error, run, assertions, reach, signs, .. } = ended;
     // Advice follows on other lines.
     let error = error.and_then(|error| error.lines().next().map(str::to_owned));
 
@@ -376,6 +405,7 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         run,
         assertions,
         reach,
+        signs,
         seconds: time.as_secs_f64(),
         strikes: Vec::new(),
         learned: Vec::new(),
@@ -417,7 +447,10 @@ mod tests {
         add(1, "unknown");
         assert_eq!(left(), [2, 3]);
         let Merged { results, missing, .. } = Merged::of(std::slice::from_ref(&directory)).unwrap();
-        assert_eq!((results.len(), missing, results::conclusion(&results)), (2, 2, Conclusion::Unknown));
+        assert_eq!(
+            (results.len(), missing, results::conclusion(&results, &Known::default())),
+            (2, 2, Conclusion::Unknown)
+        );
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! that are not valid, get a process of their own, so that one that crashes or is killed does not affect others.
 
 use super::child::{self, Ended};
+use crate::check::signs::Signs;
 use crate::explore::Listener;
 use crate::run::{Executor, Simulated, Test};
 use crate::spec::TestSpec;
@@ -42,13 +43,19 @@ pub fn complete(
             return keep(&test, &run, listener);
         }
         Some((_, run)) if run.has_passed() => {
-            return Ok(Ended { reach: run.reach, explored: run.explored, ..valid });
+            return Ok(Ended {
+                signs: Signs::of(&run.reports, &run.history),
+                reach: run.reach,
+                explored: run.explored,
+                ..valid
+            });
         }
         _ if is_stopped => return Ok(Ended::default()),
         Some((_, run)) if run.verdict == Verdict::Invalid && run.reason().is_some_and(|it| is_known(&it)) => {
             return Ok(Ended {
                 verdict: Some(run.verdict),
                 reason: run.reason(),
+                signs: Signs::of(&run.reports, &run.history),
                 reach: run.reach,
                 explored: run.explored,
                 ..Ended::default()
@@ -63,7 +70,7 @@ pub fn complete(
     }
 
     let _ = fs::remove_dir_all(&spec.store);
-    Ok(Ended { assertions: ended.assertions, reach: ended.reach, explored: ended.explored, ..valid })
+    Ok(Ended { run: None, ..ended })
 }
 
 /// Writes a simulated run into a run directory.
@@ -77,6 +84,7 @@ fn keep(test: &Test, simulated: &Simulated, listener: &dyn Listener) -> Result<E
         verdict: Some(result.verdict()),
         reason: result.reason(),
         run: Some(result.run_directory.path),
+        signs: Signs::of(&simulated.reports, &simulated.history),
         reach: simulated.reach.clone(),
         ..Ended::default()
     })

@@ -1,9 +1,10 @@
-//! The results of a sweep: one line for each test that ended, and a summary of the anomalies by kind.
+//! The results of a sweep: one line for each test that ended.
 
+use super::known::Known;
 use crate::check::reach::Reach;
+use crate::check::signs::Signs;
 use crate::explore::Conclusion;
 use crate::explore::search::Record;
-use crate::report::count::counted;
 use crate::spec::command;
 use crate::store::files;
 use cluster::HarnessError;
@@ -35,6 +36,9 @@ pub struct TestLine {
     /// Which faults and events the test has reached.
     #[serde(default, skip_serializing_if = "Reach::is_empty")]
     pub reach: Reach,
+    /// The verdicts of its rules, and what tells its bugs from others.
+    #[serde(default)]
+    pub signs: Signs,
     /// How long the test took, in seconds.
     pub seconds: f64,
     /// The strikes that a search has added to the test, unless it is valid. Its seed is that of `subject`.
@@ -58,6 +62,11 @@ pub struct Subject {
 }
 
 impl Subject {
+    /// Returns the system with its bug.
+    pub fn name(&self) -> String {
+        self.bug.as_ref().map_or(self.system.clone(), |bug| format!("{} with {bug}", self.system))
+    }
+
     /// Returns the subject of a result of an older version, which recorded only the arguments.
     fn of_arguments(test: &[String]) -> Subject {
         Subject {
@@ -80,10 +89,31 @@ impl TestLine {
             run: None,
             assertions: BTreeMap::new(),
             reach: Reach::default(),
+            signs: Signs::default(),
             seconds: 0.1,
             strikes: Vec::new(),
             learned: Vec::new(),
         }
+    }
+
+    #[cfg(test)]
+    pub fn showing(seed: u64, symptoms: &str, faults: &str) -> TestLine {
+        let mut line = TestLine::of(
+            ["test", "raft", "--seed", &seed.to_string()].map(str::to_owned).into(),
+            "invalid",
+            "",
+        );
+        line.signs.symptoms = symptoms.split(';').map(|it| (it.to_owned(), String::new())).collect();
+        line.signs.faults = faults.split(' ').map(str::to_owned).collect();
+        line
+    }
+
+    /// Returns at least one reason why it is not valid, that of its first anomaly first. Older versions recorded only that.
+    pub fn symptoms(&self) -> impl Iterator<Item = &str> {
+        let mut all = Vec::from_iter(self.signs.symptoms.keys().filter(|_| self.verdict == "invalid"));
+        all.sort_by_key(|it| !it.starts_with(&self.what));
+        all.extend(all.is_empty().then_some(&self.what));
+        all.into_iter().map(String::as_str)
     }
 
     /// Returns what the test has shown.
@@ -195,7 +225,7 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
     }
     let mut results = without_repeated_errors(lines);
     for line in &mut results {
-        line.run = line.run.take().map(|run| found_in(sweep, run));
+        line.run = line.run.take().map(|run| found_in(sweep, run, 4));
         if line.subject.system.is_empty() {
             line.subject = Subject::of_arguments(&line.test);
         }
@@ -205,9 +235,9 @@ pub fn read(sweep: &Path) -> Result<Vec<TestLine>, HarnessError> {
 
 /// Returns the path of a run in the directory `sweep`, which may have been moved since it was recorded, for example from the
 /// machine of a CI job. If the run is not there, this is the recorded path.
-fn found_in(sweep: &Path, run: PathBuf) -> PathBuf {
+pub(super) fn found_in(sweep: &Path, run: PathBuf, depth: usize) -> PathBuf {
     // Such as runs/17/raft-register/20260314T092653.589.
-    let below = run.iter().skip(run.iter().count().saturating_sub(4));
+    let below = run.iter().skip(run.iter().count().saturating_sub(depth));
     let below: PathBuf = below.collect();
     if files::metadata(sweep, &below).is_ok_and(|found| found.is_dir()) { sweep.join(below) } else { run }
 }
@@ -260,13 +290,14 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
 }
 
 /// Returns the conclusion of the worst test among these results; at best unknown if an assertion has never held.
-pub fn conclusion(results: &[TestLine]) -> Conclusion {
+/// One that has only known findings counts as valid.
+pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
     let best = if never_held(results).is_empty() { Conclusion::Valid } else { Conclusion::Unknown };
-    results.iter().map(TestLine::conclusion).fold(best, Conclusion::max)
+    results.iter().filter(|line| !known.excuses(line)).map(TestLine::conclusion).fold(best, Conclusion::max)
 }
 
 /// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached what they describe.
-fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
+pub(super) fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
     let mut held = BTreeMap::<(&str, &str), bool>::new();
     for line in results {
         line.assertions
@@ -274,31 +305,6 @@ fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
             .for_each(|(message, has)| *held.entry((&line.subject.system, message)).or_default() |= has);
     }
     held.into_iter().filter(|(_, has_held)| !has_held).map(|(assertion, _)| assertion).collect()
-}
-
-/// Groups the results that are not valid by system, bug and anomaly. Returns the name and the results of each group.
-pub fn groups(results: &[TestLine]) -> Vec<(String, Vec<&TestLine>)> {
-    let mut groups: BTreeMap<(&str, String), Vec<&TestLine>> = BTreeMap::new();
-    for line in results.iter().filter(|line| line.verdict != "valid") {
-        let Subject { system, bug, .. } = &line.subject;
-        let bug = bug.as_ref().map(|bug| format!(" with {bug}")).unwrap_or_default();
-        groups.entry((&line.verdict, format!("{system}{bug}: {}", line.what))).or_default().push(line);
-    }
-    let mut groups: Vec<_> = groups
-        .into_iter()
-        .map(|((verdict, what), mut lines)| {
-            // Threads finish in any order.
-            lines.sort_by_key(|line| {
-                let has_files = line.strikes.is_empty() || line.run.is_some();
-                (!has_files, line.strikes.len(), line.test.len(), combination(&line.test), line.subject.seed)
-            });
-            (format!("{verdict}  {what}"), lines)
-        })
-        .collect();
-    groups.sort_by_key(|(_, lines)| {
-        (lines[0].conclusion() != Conclusion::Invalid, std::cmp::Reverse(lines.len()))
-    });
-    groups
 }
 
 /// Returns the command that repeats the first run of a group.
@@ -322,34 +328,6 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
     format!("tribunal {}", command::quote_for_shell(&words))
 }
 
-/// Returns the summary of a sweep as text: the number of runs by verdict, and each group of anomalies. `smallest` maps
-/// the name of a group to a description of its smallest run, if one was found.
-pub fn summary(results: &[TestLine], smallest: &BTreeMap<String, String>) -> String {
-    let count = |verdict: &str| results.iter().filter(|line| line.verdict == verdict).count();
-    let mut page = format!(
-        "{}: {} valid, {} invalid, {} unknown, {}\n",
-        counted(results.len(), "run", "runs"),
-        count("valid"),
-        count("invalid"),
-        count("unknown"),
-        counted(count("error"), "error", "errors")
-    );
-    for (system, message) in never_held(results) {
-        let _ = writeln!(page, "incomplete: the assertion {message:?} of {system} has held in no run");
-    }
-    for (name, lines) in groups(results) {
-        let _ = writeln!(page, "\n{} × {name}", lines.len());
-        let _ = writeln!(page, "  reproduce:  {}", reproduce_command(&lines));
-        if let Some(run) = &lines[0].run {
-            let _ = writeln!(page, "  stored in:  {}", run.display());
-        }
-        if let Some(smallest) = smallest.get(&name) {
-            let _ = writeln!(page, "  smallest:   {smallest}");
-        }
-    }
-    page
-}
-
 /// Returns what the tests of each system have reached together, as text. Those with a known bug do not count.
 pub fn reached(results: &[TestLine]) -> String {
     let mut systems: BTreeMap<&str, Reach> = BTreeMap::new();
@@ -371,6 +349,14 @@ mod tests {
     use super::*;
     use std::fs;
 
+    fn summary(results: &[TestLine]) -> String {
+        super::super::report::Report::new(results, &Default::default()).text()
+    }
+
+    fn conclusion(results: &[TestLine]) -> Conclusion {
+        super::conclusion(results, &Known::default())
+    }
+
     fn line(seed: u32, verdict: &str, what: &str) -> TestLine {
         let test = ["test", "raft", "--bug", "b", "--seed", &seed.to_string()].map(str::to_owned).to_vec();
         TestLine::of(test, verdict, what)
@@ -391,7 +377,7 @@ mod tests {
             line(7, "invalid", "linearizable: stale read"),
             line(3, "invalid", "linearizable: stale read"),
         ];
-        let page = summary(&results, &BTreeMap::new());
+        let page = summary(&results);
         assert!(
             page.starts_with("4 runs: 1 valid, 2 invalid, 1 unknown, 0 errors\n\n2 × invalid  raft with b"),
             "{page}"
@@ -408,7 +394,7 @@ mod tests {
             let line = serde_json::json!({"test": words, "verdict": "invalid", "what": "linearizable: stale read", "run": null, "seconds": 1});
             fs::write(sweep.path().join(FILE), line.to_string()).unwrap();
             let results = read(sweep.path()).unwrap();
-            assert_eq!(groups(&results)[0].0, "invalid  raft with b: linearizable: stale read");
+            assert!(summary(&results).contains("invalid  raft with b: linearizable: stale read"));
         }
     }
 
@@ -421,7 +407,7 @@ mod tests {
             [conclusion(&never), conclusion(&[with(false), with(true)])],
             [Conclusion::Unknown, Conclusion::Valid]
         );
-        assert!(summary(&never, &BTreeMap::new()).contains("\"sold out\" of raft has held in no run"));
+        assert!(summary(&never).contains("\"sold out\" of raft has held in no run"));
     }
 
     #[test]

@@ -1,109 +1,149 @@
-//! Shrinks the first run with each anomaly of a sweep.
+//! Shrinks a run of each new finding of a sweep, and further ones that lack the faults which that has needed.
 
+use super::findings::{Finding, Shrunk, Triage};
 use super::results::{self, TestLine};
 use super::{Sweep, kept_runs};
 use crate::backends::Cost;
+use crate::check::signs::{self, Signs};
 use crate::explore::shrink::{Limits, Search};
 use crate::explore::{Conclusion, Listener};
 use crate::recorded::run::RecordedRun;
-use crate::run::Silent;
+use crate::report::course::Course;
+use crate::run::{Executor, Silent};
 use crate::spec::{TestSpec, passwords};
 use crate::store::files;
-use crate::store::portable::{self, Portable};
+use crate::store::portable::Portable;
 use cluster::HarnessError;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The largest number of groups whose first run is shrunk.
+/// The largest number of runs that are shrunk, and of rounds in which each finding has its turn.
 const MAX_SHRUNK: usize = 12;
+const ROUNDS: usize = 3;
 /// The time limit for shrinking one of them.
 const SHRINK_TIME: Duration = Duration::from_secs(10);
 /// The same for runs of servers, each of which takes seconds.
 const SHRINK_TIME_OF_SERVERS: Duration = Duration::from_secs(60);
 
-/// The smallest runs with the anomalies of a sweep.
-#[derive(Debug, Default)]
-pub struct Smallest {
-    /// What is left of a run, and its portable file, by the name of its group.
-    pub runs: BTreeMap<String, String>,
-    /// The number of groups that a signal kept from being shrunk to the end.
-    pub unfinished: usize,
-}
-
 impl Sweep {
-    /// Shrinks the first cheap run of each group until `stop` becomes true. `open` reads a run that the sweep has kept.
+    /// Shrinks cheap runs until `stop` becomes true, and returns how many that has kept from their end.
+    /// `open` reads a run that the sweep has kept.
     pub fn shrink(
         &self,
         results: &[TestLine],
+        triage: &mut Triage,
         open: impl Fn(&Path) -> Result<RecordedRun, HarnessError>,
         stop: &Arc<AtomicBool>,
         listener: &dyn Listener,
-    ) -> Smallest {
+    ) -> usize {
         // With slower runs, a search would not get far in its time.
         let is_cheap = |spec: &TestSpec| spec.on.properties().cost <= Cost::Moderate;
         let cheap = self.specs.iter().filter(|(_, spec)| spec.as_ref().is_ok_and(is_cheap));
         let cheap: BTreeSet<_> = cheap.map(|(words, _)| passwords::hide(words)).collect();
 
-        // A search that fails or panics must not cost the results of the sweep.
-        let shrink = |path: &Path| {
-            catch_unwind(AssertUnwindSafe(|| self.shrink_run(&open(path).ok()?, path, stop))).ok()?
-        };
+        let (mut tried, mut unfinished) = (BTreeSet::new(), 0);
+        for _ in 0..ROUNDS {
+            let mut due = Vec::from_iter(
+                triage.findings(results).iter().filter_map(|it| first_cheap(it, &cheap, &tried)),
+            );
+            due.retain(|(line, symptom)| {
+                tried.len() < MAX_SHRUNK && tried.insert((line.test.clone(), symptom.clone()))
+            });
 
-        // The results of a downloaded sweep may name any directory of this machine.
-        let is_kept = |path: &&Path| files::contains(&self.directory.join(kept_runs::TESTS), path);
-
-        let mut smallest = Smallest::default();
-        for (name, line) in first_anomalies(results, &cheap).into_iter().take(MAX_SHRUNK) {
-            if !stop.load(Ordering::Relaxed) {
-                listener.status(&format!("shrinking {name}"));
-                if let Some(found) = line.run.as_deref().filter(is_kept).and_then(shrink) {
-                    smallest.runs.insert(name, found);
+            for (line, symptom) in due {
+                if !stop.load(Ordering::Relaxed) {
+                    listener.status(&format!("shrinking {symptom}"));
+                    // A search that fails or panics must not cost the results of the sweep.
+                    triage.shrunk.extend(
+                        catch_unwind(AssertUnwindSafe(|| self.shrink_run(&line, symptom, &open, stop)))
+                            .ok()
+                            .flatten(),
+                    );
                 }
+                // The signal also ends the search in progress.
+                unfinished += usize::from(stop.load(Ordering::Relaxed));
             }
-            // The signal also ends the search in progress.
-            smallest.unfinished += usize::from(stop.load(Ordering::Relaxed));
+            if unfinished > 0 {
+                break;
+            }
         }
-
         listener.status("");
-        smallest
+        unfinished
     }
 
-    /// Searches for the smallest run with the anomaly of the run at `path`, and describes it; `None` if there is no result.
-    fn shrink_run(&self, run: &RecordedRun, path: &Path, stop: &Arc<AtomicBool>) -> Option<String> {
-        let time =
-            if run.spec.on.properties().cost == Cost::Low { SHRINK_TIME } else { SHRINK_TIME_OF_SERVERS };
-        let limits = Limits { time: Some(time), tries: None, stop: Arc::clone(stop) };
-        let mut search =
-            Search::of_recorded(run, path, self.directory.join(kept_runs::SMALLEST), limits).ok()?;
+    /// Searches for the smallest run with a symptom of a test; `None` if there is no result.
+    fn shrink_run(
+        &self,
+        line: &TestLine,
+        symptom: String,
+        open: &impl Fn(&Path) -> Result<RecordedRun, HarnessError>,
+        stop: &Arc<AtomicBool>,
+    ) -> Option<Shrunk> {
+        let store = self.directory.join(kept_runs::SMALLEST);
+        let limits = |spec: &TestSpec| {
+            let time =
+                if spec.on.properties().cost == Cost::Low { SHRINK_TIME } else { SHRINK_TIME_OF_SERVERS };
+            Limits { time: Some(time), tries: None, stop: Arc::clone(stop), symptom: Some(symptom.clone()) }
+        };
+        let mut search = if let Some(path) = &line.run {
+            // The results of a downloaded sweep may name any directory of this machine.
+            let run =
+                files::contains(&self.directory.join(kept_runs::TESTS), path).then(|| open(path))?.ok()?;
+            Search::of_recorded(&run, path, store, limits(&run.spec)).ok()?
+        } else {
+            // Most runs with a planted bug leave no files.
+            let spec = TestSpec {
+                store,
+                seed: line.subject.seed,
+                strikes: line.strikes.clone(),
+                ..self.spec(0, &line.test).ok()?
+            };
+            let run = Executor::new(stop).execute(spec.with_files_read().ok()?).ok()?;
+            std::fs::remove_dir_all(&run.run_directory.path).ok()?;
+            let spec = TestSpec { store: run.test.spec.store.clone(), ..run.file.spec()? };
+            Search::new(spec.clone().into(), &run.file, &run.history, &run.analysis, limits(&spec)).ok()?
+        };
         if !search.minimize(|_| {}) {
             return None;
         }
 
-        let left = search.best.to_string();
-        let mut result = search.finish(&mut Silent).ok()?;
+        let (size, mut result) = (search.best.to_string(), search.finish(&mut Silent).ok()?);
         result.write().ok()?;
         Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
-        Some(format!("{left}; {}", result.run_directory.path.join(portable::FILE).display()))
+
+        // With another message, it may be another bug.
+        let left = Signs::of(&result.analysis.reports, &result.history);
+        let is_telling = left.symptoms.contains_key(&symptom) && !signs::is_exit(&symptom);
+        let needs = left
+            .faults
+            .iter()
+            .map(|it| signs::group_of(it).to_owned())
+            .filter(|need| is_telling && line.signs.had(need))
+            .collect();
+        let story = result.course().iter().flat_map(Course::lines).collect();
+        Some(Shrunk { test: line.test.clone(), symptom, needs, size, story, run: result.run_directory.path })
     }
 }
 
-/// Returns the name of each group of anomalies with its first test among these combinations. Groups without one are left out.
-fn first_anomalies<'r>(
-    results: &'r [TestLine],
+/// Returns the first untried test of a new finding among these combinations, with its symptom, unless the finding has a smallest run.
+fn first_cheap(
+    finding: &Finding<'_>,
     among: &BTreeSet<Vec<String>>,
-) -> Vec<(String, &'r TestLine)> {
-    let groups = results::groups(results)
-        .into_iter()
-        .filter(|(_, lines)| lines[0].conclusion() == Conclusion::Invalid);
-    let first = groups.filter_map(|(name, lines)| {
-        let first = lines.into_iter().find(|line| among.contains(results::combination(&line.test)))?;
-        Some((name, first))
-    });
-    first.collect()
+    tried: &BTreeSet<(Vec<String>, String)>,
+) -> Option<(TestLine, String)> {
+    let is_due = finding.conclusion() == Conclusion::Invalid && finding.smallest.is_none();
+    finding.runs.iter().filter(|line| is_due && among.contains(results::combination(&line.test))).find_map(
+        |line| {
+            let symptom =
+                (*finding.symptoms.iter().find(|symptom| line.symptoms().any(|it| it == **symptom))?)
+                    .to_owned();
+            (!tried.contains(&(line.test.clone(), symptom.clone()))).then(|| ((*line).clone(), symptom))
+        },
+    )
 }
 
 #[cfg(test)]
@@ -138,7 +178,7 @@ mod tests {
             stop.store(is_interrupted, Ordering::Relaxed);
             Err(HarnessError::new("open it", "it is empty"))
         };
-        let unfinished = sweep.shrink(&results, open, &stop, &Silent).unfinished;
+        let unfinished = sweep.shrink(&results, &mut Triage::default(), open, &stop, &Silent);
         (opened.take(), unfinished)
     }
 
@@ -160,9 +200,9 @@ mod tests {
         };
         let results = [line("local"), line("sim")];
         let simulated = BTreeSet::from([results::combination(&results[1].test).to_vec()]);
-        let shrunk: Vec<&TestLine> =
-            first_anomalies(&results, &simulated).into_iter().map(|(_, line)| line).collect();
-        assert_eq!(shrunk, [&results[1]]);
-        assert!(first_anomalies(&results[..1], &simulated).is_empty());
+        let shrunk = |results| {
+            first_cheap(&Triage::default().findings(results)[0], &simulated, &BTreeSet::new()).map(|it| it.0)
+        };
+        assert_eq!((shrunk(&results), shrunk(&results[..1])), (Some(results[1].clone()), None));
     }
 }

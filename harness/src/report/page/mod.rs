@@ -13,6 +13,7 @@ mod node_states;
 
 use crate::check::analyze::{Analysis, AnomalyEvent};
 use crate::check::fault_results::FaultAttempt;
+use crate::report::course::Sources;
 use crate::report::markup::escaped;
 use crate::store::cause::Cause;
 use crate::store::node_logs::{self, LogLine};
@@ -247,6 +248,8 @@ fn anomalies(
     });
     let involved: Vec<Option<Involved>> = involved.collect();
     let states = page.node_states(&involved, &analysis.faults);
+    let sources = Sources { analysis, history, observations: &page.observations, run: page.run.as_deref() };
+    let mut kinds = BTreeSet::new();
     let one = |(place, (checker, anomaly)): (usize, (&String, &Anomaly))| {
         let ops = columns.ops_of(anomaly, history, window);
         let events = rows(analysis, history, anomaly, &ops, page.retry);
@@ -261,6 +264,7 @@ fn anomalies(
             "key": anomaly.key.map(|key| key.to_string()),
             "rule": anomaly.rule(),
             "story": anomaly.story,
+            "course": (!analysis.faults.is_empty() && kinds.insert(anomaly.name.clone())).then(|| sources.course(anomaly)),
             "more": events.len().saturating_sub(MAX_EVENTS),
             "events": events.into_iter().take(MAX_EVENTS).collect::<Vec<_>>(),
             "ops": columns.indexes_of(anomaly),

@@ -658,6 +658,15 @@ function nodeStates({ nodes, period }) {
     nodes.map((state) => make("tr", {}, make("td", {}, nameOf(state.node)), columns.map(([field]) => cell(state, field)))))));
 }
 
+/** Returns the table of what has happened around the first anomaly of a kind. */
+function course({ spans, moments, others }) {
+  const row = ({ time, text, evidence, log }) => make("tr", {}, make("td", { class: "number" }, `${(time / 1e9).toFixed(3)} s`),
+    make("td", {}, evidence === null ? text : make("b", {}, text), evidence ? make("div", {}, evidence) : null,
+      log.map((line) => make("div", { class: "events soft" }, line))));
+  return make("div", { id: "course" }, spans ? make("p", {}, spans, " One of them:") : null, make("table", {}, moments.map(row)),
+    others ? make("p", { class: "soft" }, `These are the nearest faults; ${others} more came in this period. "tribunal shrink" shows which are needed.`) : null);
+}
+
 function anomalies() {
   const place = make("section", { id: "anomaly", "aria-live": "polite" });
   // Anomalies of one kind share a button.
@@ -676,12 +685,14 @@ function anomalies() {
       const shape = event.target.closest("[data-event]");
       if (shape) select(byEvent(+shape.dataset.event)); else picture.classList.toggle("enlarged");
     });
+    // A long output would push the course off the first screen.
+    const told = [make("p", { class: "story" }, anomaly.story), anomaly.course?.moments.length ? course(anomaly.course) : ""];
     place.replaceChildren(
       make("h2", {}, anomaly.name + (anomaly.key ? ` on ${anomaly.key}` : ""), anomaly.checker === anomaly.name ? null : make("span", { class: "soft" }, ` found by the checker ${anomaly.checker}`)),
       same.length < 2 ? "" : make("div", { class: "row" }, make("button", { onclick: () => open(same[(at + same.length - 1) % same.length]) }, "←"),
-        make("span", {}, `${at + 1} of ${same.length}`), make("button", { onclick: () => open(same[(at + 1) % same.length]) }, "→")),
+        make("span", {}, `example ${at + 1} of ${same.length}`), make("button", { onclick: () => open(same[(at + 1) % same.length]) }, "→")),
       anomaly.rule ? make("p", { class: "rule" }, anomaly.rule) : "",
-      make("p", { class: "story" }, anomaly.story), anomaly.svg ? picture : "",
+      ...(anomaly.story.split("\n").length > 6 ? told.reverse() : told), anomaly.svg ? picture : "",
       events.length ? make("div", { class: "scroll" }, make("table", { class: "events" },
         make("tr", {}, ["event", meta.timeless ? null : "time", "client", "operation", "result"].filter(Boolean).map((name) =>
           make("th", { class: ["event", "time"].includes(name) && "number" }, name))), events)) : "",

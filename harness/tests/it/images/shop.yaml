@@ -1,15 +1,15 @@
-# Five services and a job. The entry points of the servers do what those of the official images do. BUG is `retry` or `job`.
+# Five services and a job. The entry points of the servers do what those of the official images do. BUG is grpc, https, job, cache or race.
 x-python: &python
   image: $IMAGE
   user: service
-  volumes: [./shop.py:/shop.py:ro]
+  volumes: [./shop.py:/shop.py:ro, ./pay.pem:/pay.pem:ro]
   environment: {BUG: "${BUG:-}"}
   expose: [8000]
   depends_on: {migrate: {condition: service_completed_successfully}}
 
 services:
-  api: {<<: *python, command: python3 /shop.py}
-  pay: {<<: *python, command: python3 /shop.py}
+  api: {<<: *python, command: python3 /shop.py api}
+  pay: {<<: *python, command: python3 /shop.py pay}
   migrate:
     image: $IMAGE
     depends_on: {db: {condition: service_healthy}}

@@ -26,6 +26,15 @@ def test_a_marker_injects_its_fault():
         limit()
 
 
+def test_a_status_has_its_headers_and_outlasts_another_fault_of_its_kind():
+    with tribunal.fault("request:status=429:path=/limit:times=9:executed=true:headers=Retry-After=2:body=Not%20now"):
+        with tribunal.fault("request:lose:path=/limit:times=9"), pytest.raises(ConnectionError):
+            limit()
+        with pytest.raises(OSError, match="429") as refusal:
+            limit()
+    assert (refusal.value.headers["Retry-After"], refusal.value.read(), limit()) == ("2", b"Not now", 200)
+
+
 def test_a_fault_without_effect_or_with_a_mistake_is_an_error():
     with pytest.raises(tribunal.FaultError, match="nothing"), tribunal.fault("request:lose:path=/Limit"):
         limit()

@@ -176,5 +176,7 @@ fn evidence(injector: &Injector, scope: &Scope, hit: Hit) -> Evidence {
         .with("caller_port", &hit.caller.port())
         .with("number", &hit.number)
         .with("same_as", &hit.same_as)
+        .with("what", &what)
+        .with("seen_ns", &(jiff::Timestamp::now().as_nanosecond() as i64))
         .with("listed", &(hit.tampering == Tampering::List))
 }

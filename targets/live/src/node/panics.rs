@@ -8,13 +8,27 @@ pub fn message(log: &str) -> Option<String> {
 
     if ends_with(|line| line.starts_with('\t') && line.contains(".go:")) {
         let first = lines.find(|line| line.starts_with("panic: ") || line.starts_with("fatal error: "))?;
-        return Some(first.to_owned());
+        let mut stack = log
+            .rsplit_once(first)?
+            .1
+            .lines()
+            .skip_while(|line| !line.starts_with("goroutine "))
+            .skip(1)
+            .step_by(2);
+        let is_own = |call: &&str| {
+            !call.starts_with("runtime.") && !["anic", "go.uber.org/zap"].iter().any(|it| call.contains(it))
+        };
+        let function = stack.find(is_own).and_then(|call| call.rsplit_once('(')?.0.rsplit('/').next());
+        return Some(function.map_or(first.to_owned(), |function| format!("{first}, in {function}")));
     }
     if ends_with(|line| line.starts_with("note: ") && line.contains("RUST_BACKTRACE")) {
         let (_, panic) = log.rsplit_once(" panicked at ")?;
         return Some(format!("panicked at {}", Vec::from_iter(panic.lines().take(2)).join(" ")));
     }
-    None
+
+    // PostgreSQL ends with the same line after each error.
+    let mut before = lines.take(4).skip_while(|line| !line.ends_with("database system is shut down"));
+    before.find(|line| line.contains(" FATAL: ") || line.contains(" PANIC: ")).map(str::to_owned)
 }
 
 #[cfg(test)]
@@ -27,7 +41,7 @@ mod tests {
         let rust = "thread 'main' panicked at src/main.rs:9:5:\nno such key\nnote: run with `RUST_BACKTRACE=1` to see more\n";
 
         for (log, expected) in
-            [(go, "panic: no such key"), (rust, "panicked at src/main.rs:9:5: no such key")]
+            [(go, "panic: no such key, in main.main"), (rust, "panicked at src/main.rs:9:5: no such key")]
         {
             assert_eq!(message(log).as_deref(), Some(expected));
             assert_eq!(message(&format!("{log}server exited: exit status: 2\n")).as_deref(), Some(expected));

@@ -265,7 +265,10 @@ impl<'c> Controller<'c> {
             ended.len(),
             self.job.parts
         );
-        self.listener.status(&format!("{}; {parts}", shared.progress(self.sweep, self.begun)));
+        self.listener.status(&format!(
+            "{}; {parts}",
+            shared.progress(self.sweep, self.begun, self.limits.time_budget)
+        ));
     }
 
     /// Returns whether the Job is complete.

@@ -15,7 +15,7 @@ mod status;
 mod unsent;
 
 use super::plan::SweepPlan;
-use super::{Findings, Limits, Sweep};
+use super::{Limits, Outcome, Sweep};
 use crate::explore::Listener;
 use crate::spec::syntax::Syntax;
 use crate::store::seal::seal;
@@ -179,8 +179,8 @@ impl Submission {
         limits: Limits,
         stop: &AtomicBool,
         listener: &dyn Listener,
-    ) -> Result<Findings, HarnessError> {
-        sweep.findings(controller::run(sweep, self, limits, stop, listener)?, stop)
+    ) -> Result<Outcome, HarnessError> {
+        sweep.outcome(controller::run(sweep, self, limits, stop, listener)?, stop)
     }
 }
 

@@ -78,6 +78,7 @@ impl Part {
         let specs = plan::specs(combinations.into_iter().map(<[String]>::to_vec), syntax);
         let (directory, file) = (directory.to_owned(), ResultsFile::open(directory)?);
         let sweep = Sweep {
+            known: Default::default(),
             directory,
             file,
             left: tests.into(),

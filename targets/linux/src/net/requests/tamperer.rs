@@ -263,7 +263,8 @@ impl Tamperer {
             // Many callers read the answer only when they have sent their whole body.
             (_, Stage::Answered, _) if has_content && segment.is_for_server => Verdict::Absorb,
             (_, Stage::Answered, SegmentKind::Reset) if !segment.is_for_server => Verdict::Drop,
-            (_, Stage::Answered, _) if has_content => Verdict::Drop,
+            // In the kernel, the answer itself passes here. It ends the stream, unlike what the server has still sent.
+            (_, Stage::Answered, SegmentKind::Other) if has_content => Verdict::Drop,
             (_, Stage::Answered, _) => Verdict::Pass,
 
             (.., SegmentKind::Connect) => {

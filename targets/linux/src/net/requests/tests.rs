@@ -436,9 +436,90 @@ fn http_loses_the_final_response_to_the_chosen_request() {
     loses_last(writes(), 2, &http_pipeline(), "POST /login [Refused], PUT /a");
 }
 
-fn conversations() -> [Vec<Turn>; 6] {
+/// Returns a call of gRPC on this stream. Later ones than the first refer to its headers.
+fn grpc_call(stream: u32) -> Vec<Turn> {
+    use super::status::frame;
+    let (preface, head, trailers): (&[u8], &[u8], &[u8]) = match stream {
+        1 => (
+            b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+            b"\x83\x44\x0b/Pay/Charge\x5f\x10application/grpc",
+            b"\x40\x0bgrpc-status\x010",
+        ),
+        _ => (b"", b"\x83\xbf\xbe", b"\xbe"),
+    };
+    vec![
+        caller(&[preface, &frame(1, 4, stream, head), &frame(0, 1, stream, b"secret")]),
+        server(&[&frame(6, 0, 0, &[0; 8]), &frame(1, 4, stream, b"\x88")]),
+        server(&[&frame(0, 0, stream, b"done")]),
+        server(&[&frame(1, 1, stream, b""), &frame(9, 4, stream, trailers)]),
+    ]
+}
+
+/// Returns what a fault hits that begins after the turns `before`, which a witness has seen.
+fn hits_after(rule: Rule, before: &[Turn], turns: &[Turn]) -> String {
+    let (mut witness, mut tamperer, mut positions) = (Witness::default(), None, [0, 0]);
+    let (caller, server) = (SocketAddrV4::new(CALLER, 1), SocketAddrV4::new(SERVER, 80));
+    let first =
+        Segment { caller, server, is_for_server: true, kind: SegmentKind::Connect, position: 0, data: &[] };
+    witness.observe(first);
+
+    for (place, turn) in before.iter().chain(turns).enumerate() {
+        let (Caller(data) | Server(data), is_for_server) = (turn, matches!(turn, Caller(_))) else {
+            continue;
+        };
+        let segment = Segment {
+            is_for_server,
+            kind: SegmentKind::Other,
+            position: positions[usize::from(is_for_server)],
+            data,
+            ..first
+        };
+        positions[usize::from(is_for_server)] += data.len() as u32;
+        match place < before.len() {
+            true => witness.observe(segment),
+            false => drop(
+                tamperer
+                    .get_or_insert_with(|| {
+                        Tamperer::new(rule.clone()).knowing(Some(&witness), Failures::new())
+                    })
+                    .decide(segment, Duration::ZERO),
+            ),
+        }
+    }
+    described(&tamperer.unwrap().take_hits())
+}
+
+#[test]
+fn grpc_loses_the_trailers_and_has_its_path_if_the_connection_was_followed() {
+    let of_path =
+        Rule { filter: Filter { path: Some("/Pay/*".to_owned()), ..Filter::default() }, ..writes() };
+    loses_last(
+        Rule { nth: 2, ..of_path.clone() },
+        2,
+        &[grpc_call(1), grpc_call(3)].concat(),
+        "POST /Pay/Charge",
+    );
+    loses_last(writes(), 1, &grpc_call(3), "POST");
+    assert_eq!(hits_after(of_path.clone(), &grpc_call(1), &grpc_call(3)), "POST /Pay/Charge");
+    assert_eq!(hits_after(of_path, &[], &grpc_call(3)), "POST [Hidden]");
+}
+
+#[test]
+fn a_statement_that_was_prepared_before_the_fault_is_known_by_its_sql() {
+    for turns in &conversations()[..2] {
+        let (before, execution) =
+            turns.split_at(turns.iter().rposition(|it| matches!(it, Caller(_))).unwrap());
+        let known = hits_after(writes(), before, execution);
+        assert!(
+            known == hits_after(writes(), &[], turns) && known != hits_after(writes(), &[], execution),
+            "{known}"
+        );
+    }
+}
+
+fn conversations() -> [Vec<Turn>; 7] {
     let (postgres, mysql) = ([pg_login(), pg_prepared()].concat(), [my_login(), my_prepared()].concat());
-    [postgres, mysql, redis_transaction(), amqp_publication(), https(), http_pipeline()]
+    [postgres, mysql, redis_transaction(), amqp_publication(), https(), http_pipeline(), grpc_call(1)]
 }
 
 #[test]

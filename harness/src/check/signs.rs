@@ -1,0 +1,189 @@
+//! What tells the bug of one run from that of another: its symptoms, and the faults that it had.
+
+use crate::spec::faults::strikes;
+use checkers::{Anomaly, Report, Verdict, fault_spans};
+use history::History;
+use regex::{Captures, Regex};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+/// The anomalies that are one mistake as different workloads see it. All others stand for themselves.
+const FAMILIES: [(&str, &str); 3] = [
+    (
+        "reads miss earlier writes",
+        "stale read,stale element,not linearizable,G-single-realtime,G-single-process,G-nonadjacent-realtime,G-nonadjacent-process,\
+  read your writes,monotonic reads,out of bounds,impossible count,missed increment,counter went backwards",
+    ),
+    (
+        "writes are lost",
+        "lost element,lost value,lost write,lost row,reordered appends,incompatible-order,not empty,diverged",
+    ),
+    ("the logs of replicas differ", "leader completeness,log matching,state machine safety,quorum overlap"),
+];
+/// The faults that mostly provoke the same bugs.
+pub const GROUPS_OF_FAULTS: [(&str, &[&str]); 2] =
+    [("outage", &["partition", "packets", "pause", "connection"]), ("restart", &["kill", "crash", "pod"])];
+/// What precedes the place of a hold among faults.
+pub const HOLD_AT: &str = "hold@";
+const MAX_SYMPTOMS: usize = 100;
+const LONGEST_TEXT: usize = 300;
+
+/// What a sweep records of the reports of a run.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Signs {
+    /// The verdict of each checker and rule.
+    pub rules: BTreeMap<String, Verdict>,
+    /// Each symptom, with the beginning of its explanation.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub symptoms: BTreeMap<String, String>,
+    /// If there is one, the kinds of faults that may have had an effect, and the places of holds.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub faults: BTreeSet<String>,
+}
+
+impl Signs {
+    pub fn of(reports: &[Report], history: &History) -> Signs {
+        let mut signs = Signs {
+            rules: reports.iter().map(|it| (it.checker.clone(), it.verdict)).collect(),
+            ..Signs::default()
+        };
+        for report in reports.iter().filter(|it| it.verdict == Verdict::Invalid) {
+            let mut own = BTreeMap::from_iter(
+                report.anomalies.is_empty().then(|| (report.checker.clone(), report.summary.clone())),
+            );
+            for anomaly in &report.anomalies {
+                for symptom in symptoms(&report.checker, anomaly) {
+                    let symptom = if own.len() < MAX_SYMPTOMS {
+                        symptom
+                    } else {
+                        format!("{}: further anomalies", report.checker)
+                    };
+                    own.entry(symptom).or_insert_with(|| shortened(&anomaly.story));
+                }
+            }
+            signs.symptoms.extend(own);
+        }
+
+        if !signs.symptoms.is_empty() {
+            signs.faults.extend(
+                fault_spans(history)
+                    .iter()
+                    .filter(|it| !it.is_skipped())
+                    .map(|it| it.fault.label().to_owned()),
+            );
+            let holds = strikes::recorded(history).into_iter().filter(|it| it.is_hold());
+            signs.faults.extend(holds.map(|it| format!("{HOLD_AT}{}", it.at.place)));
+        }
+        signs
+    }
+
+    /// Returns whether the run had this fault, or one of this group.
+    pub fn had(&self, need: &str) -> bool {
+        self.faults.iter().any(|fault| fault == need || group_of(fault) == need)
+    }
+}
+
+pub fn group_of(fault: &str) -> &str {
+    GROUPS_OF_FAULTS.iter().find(|(_, faults)| faults.contains(&fault)).map_or(fault, |(group, _)| group)
+}
+
+/// Returns what is equal for the symptoms of one mistake.
+pub fn family(symptom: &str) -> &str {
+    let name = symptom.split_once(": ").map(|(_, name)| name);
+    FAMILIES
+        .iter()
+        .find(|(_, names)| names.split(',').any(|it| Some(it) == name))
+        .map_or(symptom, |(family, _)| family)
+}
+
+/// Returns whether a symptom is the exit of a node, whose message says more about its bug than the faults do.
+pub fn is_exit(symptom: &str) -> bool {
+    symptom.starts_with("deaths: ")
+}
+
+/// Returns the checker and the name of an anomaly, followed by the message of an exit, by a line of a log, or by each test that has failed.
+pub fn symptoms(checker: &str, Anomaly { name, story, .. }: &Anomaly) -> Vec<String> {
+    static FAILED_TEST: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?m)^(?:(?:FAILED|ERROR) ([^ (\n]+)|(?:--- FAIL|FAIL|ERROR): ([^ \n]+) \(|test ([^ \n]+) \.\.\. FAILED)").expect("the pattern is constant")
+    });
+    let plain = if checker == name { name.clone() } else { format!("{checker}: {name}") };
+
+    let mut messages = Vec::new();
+    if is_exit(&plain) {
+        let message = story
+            .split_once("last log line: ")
+            .or(story.split_once("had stopped it: "))
+            .map_or("", |it| it.1);
+        messages.extend(
+            message.split(" It had a power cut").next().map(|it| masked(it.trim_end_matches('.'), &[])),
+        );
+    } else if story.starts_with("The command ran from") {
+        messages.extend(
+            FAILED_TEST
+                .captures_iter(story)
+                .filter_map(|it| Some(it.iter().skip(1).flatten().next()?.as_str().to_owned())),
+        );
+        // None, one and many are different mistakes.
+        let last = story.lines().skip(1).last().filter(|_| messages.is_empty());
+        messages.extend(last.map(|line| masked(line, &["0", "1"])));
+    } else if let Some(number) =
+        story.strip_prefix("Line ").and_then(|it| it.split_once(" of the log of ")?.0.parse::<usize>().ok())
+    {
+        const LINES_BEFORE: usize = 2;
+        messages.extend(story.lines().nth(number.min(LINES_BEFORE + 1)).map(|line| masked(line, &[])));
+    }
+    if messages.is_empty() {
+        vec![plain]
+    } else {
+        messages.iter().map(|message| format!("{plain}: {}", shortened(message))).collect()
+    }
+}
+
+/// Replaces numbers, times and ids by `*`, except for those to be `kept`.
+pub fn masked(text: &str, kept: &[&str]) -> String {
+    static VARYING: LazyLock<Regex> = LazyLock::new(|| {
+        let uuid = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
+        Regex::new(&format!(r"(?-u){uuid}|(?:[0-9]+ [A-Z][a-z][a-z] )?\w*[0-9]\w*(?:[-:.,/ ]\w*[0-9]\w*)*"))
+            .expect("the pattern is constant")
+    });
+    VARYING
+        .replace_all(text.trim(), |found: &Captures<'_>| {
+            if kept.contains(&&found[0]) { &found[0] } else { "*" }.to_owned()
+        })
+        .into_owned()
+}
+
+pub fn shortened(text: &str) -> String {
+    let text = text.replace('\n', " ");
+    text.char_indices().nth(LONGEST_TEXT).map_or(text.clone(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_symptom_has_the_message_without_what_differs_between_runs() {
+        let of = |checker, name: &str, story: &str| {
+            let anomaly = Anomaly {
+                name: name.to_owned(),
+                key: None,
+                story: story.to_owned(),
+                events: Vec::new(),
+                circles: Vec::new(),
+            };
+            symptoms(checker, &anomaly).join(" & ")
+        };
+        let exit = "n2 exited at 1.5s: last log line: 2030-01-01 10:00:00 panicked at wal.rs:9:5: no entry 8e9e05c5. It had a power cut at 1s";
+        assert_eq!(of("deaths", "exit", exit), "deaths: exit: * panicked at wal.rs:*: no entry *");
+        assert_eq!(
+            of("c", "c", "The command ran from 1s\nFAILED a.py::t1 - x\n--- FAIL: TestB (1s)\n2 failed"),
+            "c: a.py::t1 & c: TestB"
+        );
+        assert_eq!(of("c", "c", "The command ran from 1s\ncharges=7 jobs=0"), "c: charges=* jobs=0");
+        assert_eq!(family(&of("linearizable", "stale read", "")), family("set-full: stale element"));
+        assert_ne!(family("set: lost element"), family("set-full: stale element"));
+    }
+}

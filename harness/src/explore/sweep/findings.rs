@@ -1,0 +1,302 @@
+//! Sorts the runs of a sweep into findings: first by the family of their symptoms, and then by the faults that shrinking has left.
+
+use super::known::{Entry, Known};
+use super::results::{self, TestLine};
+use crate::check::signs::{HOLD_AT, family, is_exit, masked};
+use crate::explore::Conclusion;
+use crate::store::files;
+use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// The file with the [`Triage`] in the directory of a sweep.
+pub const FILE: &str = "triage.json";
+
+/// What a sweep has learned after its tests.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Triage {
+    pub known: Known,
+    pub shrunk: Vec<Shrunk>,
+    /// The known findings that no test has shown, and what became of them.
+    pub retried: Vec<(Entry, State)>,
+    /// What a search has reached, as text.
+    pub places: String,
+}
+
+/// The smallest run with a symptom of one test.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Shrunk {
+    pub test: Vec<String>,
+    pub symptom: String,
+    /// The groups of its faults, and the places of its holds.
+    pub needs: BTreeSet<String>,
+    /// Its size, and what happens in it.
+    pub size: String,
+    pub story: Vec<String>,
+    pub run: PathBuf,
+}
+
+/// What is known of a listed finding. Of two states, the earlier one counts.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    /// So many tests have shown it, or with 0 only its stored run or a neighbour.
+    StillThere(usize),
+    /// So many such runs have not.
+    Gone(u64),
+    /// No test has shown it, and it could not be tried for this reason.
+    NotSeen(String),
+}
+
+/// Runs that are not valid for one reason.
+#[derive(Debug, Clone)]
+pub struct Finding<'r> {
+    /// The first is the one to look at.
+    pub runs: Vec<&'r TestLine>,
+    /// The most frequent first.
+    pub symptoms: Vec<&'r str>,
+    /// The smallest run, and what all such have needed.
+    pub smallest: Option<(&'r Shrunk, BTreeSet<String>)>,
+}
+
+impl State {
+    /// Returns its name, and what shows it.
+    pub fn words(&self) -> (&'static str, String) {
+        match self {
+            State::StillThere(0) => ("still there", "in its stored run or a neighbour".to_owned()),
+            State::StillThere(runs) => {
+                ("still there", format!("in {}", crate::report::count::counted(*runs, "run", "runs")))
+            }
+            State::Gone(runs) => {
+                ("gone", format!("from its stored run and {} neighbours", runs.saturating_sub(1)))
+            }
+            State::NotSeen(why) => ("not seen", format!("but {why}")),
+        }
+    }
+}
+
+impl Finding<'_> {
+    pub fn name(&self) -> String {
+        format!("{}: {}", self.runs[0].subject.name(), self.symptoms[0])
+    }
+
+    pub fn conclusion(&self) -> Conclusion {
+        self.runs[0].conclusion()
+    }
+
+    /// Returns the entry that would make it known, without a reason.
+    pub fn entry(&self) -> Entry {
+        let mut families = BTreeSet::new();
+        Entry {
+            reason: String::new(),
+            system: self.runs[0].subject.system.clone(),
+            symptoms: self
+                .symptoms
+                .iter()
+                .filter(|it| families.insert(family(it)))
+                .map(|it| (*it).to_owned())
+                .collect(),
+            needs: self.smallest.iter().flat_map(|(_, needs)| needs.clone()).collect(),
+            run: None,
+        }
+    }
+}
+
+impl Triage {
+    /// Reads what these parts of a sweep have stored.
+    pub fn read(sweeps: &[PathBuf]) -> Triage {
+        let mut all = Triage::default();
+        for sweep in sweeps {
+            let stored =
+                files::optional(files::read(sweep, FILE)).and_then(|it| serde_json::from_slice(&it).ok());
+            let Triage { known, shrunk, retried, places } = stored.unwrap_or_default();
+            all.shrunk.extend(
+                shrunk.into_iter().map(|it| Shrunk { run: results::found_in(sweep, it.run, 3), ..it }),
+            );
+            all.retried.extend(retried);
+            (all.known, all.places) = (known, places);
+        }
+        all
+    }
+
+    pub fn write(&self, sweep: &Path) -> std::io::Result<()> {
+        files::replace(sweep, FILE, serde_json::to_vec(self)?)
+    }
+
+    /// Returns the known findings of the systems that were tested, with their states.
+    pub fn states(&self, results: &[TestLine]) -> Vec<(&Entry, State)> {
+        let state = |entry: &Entry| {
+            let shows = |line: &&TestLine| {
+                line.verdict == "invalid" && line.symptoms().any(|it| entry.explains(line, it))
+            };
+            let retried = self.retried.iter().filter(|it| it.0 == *entry).map(|it| it.1.clone()).min();
+            match results.iter().filter(shows).count() {
+                0 => retried.unwrap_or_else(|| State::NotSeen("its run was not tried again".to_owned())),
+                runs => State::StillThere(runs),
+            }
+        };
+        self.known
+            .0
+            .iter()
+            .filter(|entry| results.iter().any(|line| entry.is_of(&line.subject.system)))
+            .map(|entry| (entry, state(entry)))
+            .collect()
+    }
+
+    /// Returns the new findings, and then the runs without a verdict by their causes. A run can be in several findings.
+    pub fn findings<'r>(&'r self, results: &'r [TestLine]) -> Vec<Finding<'r>> {
+        // Threads finish in any order.
+        let mut lines = Vec::from_iter(results.iter().filter(|line| line.verdict != "valid"));
+        lines.sort_by_key(|it| {
+            (
+                it.run.is_none(),
+                it.strikes.len(),
+                it.test.len(),
+                results::combination(&it.test),
+                it.subject.seed,
+            )
+        });
+
+        // By the subject and the family: the places of the runs among `lines`, each with its symptoms.
+        let mut groups = BTreeMap::<_, BTreeMap<usize, Vec<&str>>>::new();
+        for (place, line) in lines.iter().enumerate() {
+            let is_invalid = line.verdict == "invalid";
+            for symptom in line
+                .symptoms()
+                .filter(|symptom| !is_invalid || !self.known.0.iter().any(|it| it.explains(line, symptom)))
+            {
+                let key = if is_invalid { family(symptom).to_owned() } else { masked(symptom, &[]) };
+                groups
+                    .entry((&line.verdict, line.subject.name(), key))
+                    .or_default()
+                    .entry(place)
+                    .or_default()
+                    .push(symptom);
+            }
+        }
+
+        let groups = with_consequences(groups.into_values().collect()).into_iter();
+        let mut all = Vec::from_iter(groups.flat_map(|runs| {
+            self.by_needs(runs.into_iter().map(|(place, symptoms)| (lines[place], symptoms)).collect())
+        }));
+        all.sort_by_key(|it| (it.conclusion() != Conclusion::Invalid, Reverse(it.runs.len())));
+        all
+    }
+
+    /// Splits the runs of one family where their smallest runs need different faults.
+    fn by_needs<'r>(&'r self, mut runs: Vec<(&'r TestLine, Vec<&'r str>)>) -> Vec<Finding<'r>> {
+        let is_own = |shrunk: &&Shrunk| {
+            runs.iter()
+                .any(|(line, symptoms)| line.test == shrunk.test && symptoms.contains(&&*shrunk.symptom))
+        };
+        let mut causes: Vec<(&Shrunk, BTreeSet<String>)> = Vec::new();
+        for shrunk in self.shrunk.iter().filter(is_own) {
+            // Shrinking may leave more than is needed, so what overlaps has one cause.
+            let mut cause = (shrunk, shrunk.needs.clone());
+            while let Some(place) = causes.iter().position(|other| overlap(&other.1, &cause.1)) {
+                let (other, needs) = causes.remove(place);
+                cause = (
+                    if other.needs.len() <= cause.0.needs.len() { other } else { cause.0 },
+                    &needs & &cause.1,
+                );
+            }
+            causes.push(cause);
+        }
+
+        let mut findings = Vec::new();
+        for smallest in causes.into_iter().map(Some).chain([None]) {
+            let fits =
+                |line: &TestLine| smallest.iter().flat_map(|it| &it.1).all(|need| line.signs.had(need));
+            let (runs, symptoms): (Vec<_>, Vec<_>) = runs.extract_if(.., |(line, _)| fits(line)).unzip();
+            let mut counts = BTreeMap::<&str, usize>::new();
+            symptoms
+                .iter()
+                .flat_map(|all| all.iter().chain(all.first()))
+                .for_each(|it| *counts.entry(it).or_default() += 1);
+            let mut symptoms = Vec::from_iter(counts.keys().copied());
+            symptoms.sort_by_key(|it| Reverse(counts[it]));
+            findings.extend((!runs.is_empty()).then_some(Finding { runs, symptoms, smallest }));
+        }
+        findings
+    }
+}
+
+/// Returns whether two smallest runs need something in common, or one needs nothing. Holds at different places are different races.
+fn overlap(one: &BTreeSet<String>, other: &BTreeSet<String>) -> bool {
+    let (common, has_place) =
+        (one & other, |needs: &BTreeSet<String>| needs.iter().any(|it| it.starts_with(HOLD_AT)));
+    one.is_empty()
+        || other.is_empty()
+        || if has_place(one) && has_place(other) { has_place(&common) } else { !common.is_empty() }
+}
+
+/// Adds each family that never shows without another one to that, unless it is an exit.
+fn with_consequences(mut families: Vec<BTreeMap<usize, Vec<&str>>>) -> Vec<BTreeMap<usize, Vec<&str>>> {
+    let is_of_exit =
+        |runs: &BTreeMap<usize, Vec<&str>>| runs.values().next().is_some_and(|it| is_exit(it[0]));
+    families.sort_by_key(|runs| (Reverse(runs.len()), !is_of_exit(runs)));
+
+    let (mut kept, mut of_run) =
+        (Vec::<BTreeMap<usize, Vec<&str>>>::new(), BTreeMap::<usize, Vec<usize>>::new());
+    for runs in families {
+        let mut beside =
+            runs.keys().next().and_then(|first| of_run.get(first)).into_iter().flatten().copied();
+        match beside.find(|other| !is_of_exit(&runs) && runs.keys().all(|run| kept[*other].contains_key(run)))
+        {
+            Some(other) => runs
+                .into_iter()
+                .for_each(|(run, symptoms)| kept[other].entry(run).or_default().extend(symptoms)),
+            None => {
+                runs.keys().for_each(|run| of_run.entry(*run).or_default().push(kept.len()));
+                kept.push(runs);
+            }
+        }
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the seeds of each finding. Each run has its symptoms, its faults, and those that are left if it was shrunk.
+    fn seeds(runs: &[(&str, &str, Option<&str>)]) -> Vec<Vec<u64>> {
+        let lines = Vec::from_iter(
+            runs.iter()
+                .zip(1..)
+                .map(|((symptoms, faults, _), seed)| TestLine::showing(seed, symptoms, faults)),
+        );
+        let shrunk = runs.iter().zip(&lines).filter_map(|(run, line)| {
+            let needs = run.2?.split_whitespace().map(str::to_owned).collect();
+            Some(Shrunk { test: line.test.clone(), symptom: run.0.to_owned(), needs, ..Shrunk::default() })
+        });
+        let triage = Triage { shrunk: shrunk.collect(), ..Triage::default() };
+        triage
+            .findings(&lines)
+            .iter()
+            .map(|it| it.runs.iter().filter_map(|it| it.subject.seed).collect())
+            .collect()
+    }
+
+    #[test]
+    fn workloads_and_consequences_do_not_split_a_finding_but_panics_do() {
+        let runs = ["set: lost element;replicas", "queue: lost value;deaths: exit: a", "deaths: exit: b"];
+        assert_eq!(seeds(&runs.map(|it| (it, "kill", None))), [vec![1, 2], vec![2], vec![3]]);
+    }
+
+    #[test]
+    fn one_symptom_is_two_findings_if_it_needs_different_faults_or_places() {
+        assert_eq!(
+            seeds(&[
+                ("a", "kill clock", Some("restart clock")),
+                ("a", "crash", Some("restart")),
+                ("a", "pause", Some("outage"))
+            ]),
+            [vec![1, 2], vec![3]]
+        );
+        assert_eq!(seeds(&[("a", "kill", Some("restart")), ("a", "pause", Some(""))]), [[1, 2]]);
+        assert_eq!(seeds(&["hold hold@f", "hold hold@g"].map(|it| ("a", it, Some(it)))), [[1], [2]]);
+    }
+}

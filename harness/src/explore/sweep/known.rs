@@ -1,0 +1,161 @@
+//! The file in which a team lists the findings that it knows, so that a sweep fails only for others.
+
+use super::results::TestLine;
+use crate::check::signs::{GROUPS_OF_FAULTS, HOLD_AT, family};
+use cluster::HarnessError;
+use history::formats::read_text;
+use history::wildcards::matches_pattern;
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use toml::Spanned;
+
+/// The file in the working directory that is read unless another is named.
+pub const FILE: &str = "known-findings.toml";
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Entry {
+    pub reason: String,
+    pub system: String,
+    /// In these, `*` stands for any text.
+    pub symptoms: Vec<String>,
+    /// The faults that a run must have had. It is never optional, so that a lost line cannot widen an entry.
+    pub needs: Vec<String>,
+    /// A `bug.tribunal` that shows it.
+    pub run: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Written {
+    #[serde(default)]
+    finding: Vec<Spanned<Entry>>,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Known(pub Vec<Entry>);
+
+impl Known {
+    /// Reads the given file, or else the usual one if it exists.
+    ///
+    /// # Errors
+    /// If it has any mistake.
+    pub fn read(given: Option<&Path>) -> Result<Known, HarnessError> {
+        let Some(path) = given.or(Some(Path::new(FILE)).filter(|it| it.symlink_metadata().is_ok())) else {
+            return Ok(Known::default());
+        };
+        let read = read_text(path)
+            .and_then(|text| Known::parse(&text.replace("\r\n", "\n"), path.parent().unwrap_or(path)));
+        read.map_err(|why| HarnessError::new(format!("read the known findings in {}", path.display()), why))
+    }
+
+    fn parse(text: &str, home: &Path) -> Result<Known, String> {
+        let entry = |written: Spanned<Entry>| {
+            let line = text[..written.span().start].matches('\n').count() + 1;
+            let entry = Entry {
+                run: written.get_ref().run.as_ref().map(|run| home.join(run)),
+                ..written.into_inner()
+            };
+            entry.check().map(|()| entry).map_err(|why| format!("the finding in line {line}: {why}"))
+        };
+        toml::from_str::<Written>(text)
+            .map_err(|why| why.to_string())?
+            .finding
+            .into_iter()
+            .map(entry)
+            .collect::<Result<_, _>>()
+            .map(Known)
+    }
+
+    /// Returns whether a test is invalid, but only for known findings.
+    pub fn excuses(&self, line: &TestLine) -> bool {
+        line.verdict == "invalid"
+            && line.symptoms().all(|symptom| self.0.iter().any(|it| it.explains(line, symptom)))
+    }
+}
+
+impl Entry {
+    fn check(&self) -> Result<(), String> {
+        let is_vague = |symptom: &&String| {
+            symptom.split(':').next().is_none_or(|it| it.trim().is_empty() || it.contains('*'))
+        };
+        let is_name = |need: &String| {
+            need.starts_with(HOLD_AT) || !need.is_empty() && !need.contains([' ', ',', ':', '*'])
+        };
+
+        if self.reason.trim().is_empty() {
+            Err("give it a `reason`, such as the address of its issue".to_owned())
+        } else if self.symptoms.is_empty() || self.symptoms.iter().any(|it| is_vague(&it)) {
+            Err("each of its `symptoms` must begin with the name of a checker or a rule, as in \"set: lost element\"".to_owned())
+        } else if !self.needs.iter().all(is_name) {
+            Err(format!(
+                "each of its `needs` must be one kind of fault, or {}",
+                GROUPS_OF_FAULTS.map(|it| it.0).join(", or ")
+            ))
+        } else if let Some(run) = self.run.as_ref().filter(|run| !run.is_file()) {
+            Err(format!(
+                "there is no file {}; copy the bug.tribunal of the finding there, or remove `run`",
+                run.display()
+            ))
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn is_of(&self, system: &str) -> bool {
+        self.system.trim_start_matches("./") == system.trim_start_matches("./")
+    }
+
+    pub fn has(&self, symptom: &str) -> bool {
+        self.symptoms.iter().any(|own| family(own) == family(symptom) || matches_pattern(own, symptom))
+    }
+
+    pub fn explains(&self, line: &TestLine, symptom: &str) -> bool {
+        self.is_of(&line.subject.system)
+            && self.has(symptom)
+            && self.needs.iter().all(|need| line.signs.had(need))
+    }
+
+    /// Returns it as the file has it.
+    pub fn text(&self) -> String {
+        format!("[[finding]]\n{}", toml::to_string(self).unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "\n[[finding]]\nreason = 'issue 7'\nsystem = 'raft'\nsymptoms = ['set: lost element']\nneeds = ['restart']\n";
+
+    #[test]
+    fn a_run_is_excused_only_if_each_symptom_is_known_with_its_faults() {
+        let known = Known::parse(TEXT, Path::new("")).unwrap();
+        let lines = [
+            ("queue: lost value", "kill clock"),
+            ("set: lost element", "pause"),
+            ("set: lost element;bank: wrong total", "kill"),
+        ];
+        assert_eq!(
+            lines.map(|(symptoms, faults)| known.excuses(&TestLine::showing(1, symptoms, faults))),
+            [true, false, false]
+        );
+    }
+
+    #[test]
+    fn a_typing_error_is_refused_with_its_line_or_excuses_no_more() {
+        let others = [
+            TestLine::showing(1, "set: lost element", "pause"),
+            TestLine::showing(2, "set: duplicate element", "kill"),
+        ];
+        let letters = (0..TEXT.len()).flat_map(|at| {
+            ["", "x", "#", "'", "*", "\n"].map(|new| [&TEXT[..at], new, &TEXT[at + 1..]].concat())
+        });
+        for text in letters.chain(TEXT.lines().map(|line| TEXT.replace(line, ""))) {
+            match Known::parse(&text, Path::new("")) {
+                Ok(known) => assert!(!others.iter().any(|line| known.excuses(line)), "{text}"),
+                Err(why) => assert!(why.contains("line "), "{why}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! The results of a sweep for people: as text, as a page, and for CI systems.
+
+use super::findings::{Finding, State, Triage};
+use super::known;
+use super::results::{self, TestLine};
+use crate::explore::Conclusion;
+use crate::report::count::counted;
+use crate::report::markup;
+use crate::store::portable;
+use minijinja::{Value, context};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::path::Path;
+
+/// How many findings, and how many further symptoms of each, a page has.
+const MAX_FINDINGS: usize = 200;
+const MAX_SYMPTOMS: usize = 8;
+
+pub struct Report<'r> {
+    results: &'r [TestLine],
+    pub findings: Vec<Finding<'r>>,
+    pub known: Vec<(&'r known::Entry, State)>,
+}
+
+impl<'r> Report<'r> {
+    pub fn new(results: &'r [TestLine], triage: &'r Triage) -> Report<'r> {
+        Report { results, findings: triage.findings(results), known: triage.states(results) }
+    }
+
+    fn counts(&self) -> String {
+        let [valid, invalid, unknown, errors] = ["valid", "invalid", "unknown", "error"]
+            .map(|it| self.results.iter().filter(|line| line.verdict == it).count());
+        format!(
+            "{}: {valid} valid, {invalid} invalid, {unknown} unknown, {}",
+            counted(self.results.len(), "run", "runs"),
+            counted(errors, "error", "errors")
+        )
+    }
+
+    fn new_findings(&self) -> impl Iterator<Item = &Finding<'r>> {
+        self.findings.iter().filter(|it| it.conclusion() == Conclusion::Invalid)
+    }
+
+    pub fn text(&self) -> String {
+        let mut text = self.counts() + "\n";
+        for (system, message) in results::never_held(self.results) {
+            let _ = writeln!(text, "incomplete: the assertion {message:?} of {system} has held in no run");
+        }
+        for (entry, state) in &self.known {
+            let _ = writeln!(text, "known:      {}: {}, {}", entry.reason, state.words().0, state.words().1);
+        }
+        if !self.known.is_empty() {
+            let _ =
+                writeln!(text, "new:        {}", counted(self.new_findings().count(), "finding", "findings"));
+        }
+
+        for finding @ Finding { runs, smallest, .. } in &self.findings {
+            let _ = writeln!(text, "\n{} × {}  {}", runs.len(), runs[0].verdict, finding.name());
+            let rows = [
+                ("also:", Some(also(finding)).filter(|it| !it.is_empty())),
+                ("reproduce:", Some(results::reproduce_command(runs))),
+                ("stored in:", runs[0].run.as_ref().map(|run| run.display().to_string())),
+                (
+                    "smallest:",
+                    smallest
+                        .as_ref()
+                        .map(|(it, _)| format!("{}; {}", it.size, it.run.join(portable::FILE).display())),
+                ),
+            ];
+            text.extend(
+                rows.into_iter().filter_map(|(label, value)| Some(format!("  {label:12}{}\n", value?))),
+            );
+        }
+        text
+    }
+
+    /// Returns the entries that would make the new findings known.
+    pub fn entries(&self) -> String {
+        self.new_findings().map(|it| entry(it) + "\n").collect()
+    }
+
+    /// Returns the body of the page. `link` returns the address of a run's page, and `places` says what a search has reached.
+    pub fn html(&self, link: &dyn Fn(&Path) -> Option<String>, places: &str) -> String {
+        markup::filled(include_str!("report.html"), context! { places, ..self.values(link) })
+    }
+
+    /// Returns a document for JUnit in which new findings fail, and known ones are skipped.
+    pub fn junit(&self, conclusion: Conclusion) -> String {
+        markup::filled(
+            include_str!("junit.xml"),
+            context! { is_incomplete => conclusion != Conclusion::Valid && self.findings.is_empty(), ..self.values(&|_| None) },
+        )
+    }
+
+    fn values(&self, link: &dyn Fn(&Path) -> Option<String>) -> Value {
+        let (mut rules, mut assertions, mut totals) =
+            (BTreeMap::<_, [usize; 3]>::new(), BTreeMap::<_, [usize; 3]>::new(), BTreeMap::<_, usize>::new());
+        for TestLine { subject, signs, assertions: held, .. } in self.results {
+            *totals.entry((&subject.system, &subject.bug)).or_default() += 1;
+            for (rule, verdict) in &signs.rules {
+                let column = match verdict {
+                    checkers::Verdict::Valid => 0,
+                    checkers::Verdict::Invalid => 1,
+                    checkers::Verdict::Unknown => 2,
+                };
+                rules.entry((&subject.system, rule)).or_default()[column] += 1;
+            }
+            for (message, has_held) in held {
+                let has_failed = signs
+                    .symptoms
+                    .keys()
+                    .any(|it| it.strip_suffix(&**message).is_some_and(|it| it.ends_with(": ")));
+                assertions.entry((&subject.system, message)).or_default()
+                    [if has_failed { 1 } else { 2 * usize::from(!has_held) }] += 1;
+            }
+        }
+
+        let shown = |finding @ Finding { runs, symptoms, smallest }: &Finding<'_>| {
+            context! {
+            name => finding.name(), also => also(finding), entry => entry(finding), command => results::reproduce_command(runs),
+            count => runs.len(), of => totals[&(&runs[0].subject.system, &runs[0].subject.bug)],
+            sentence => runs.iter().find_map(|it| it.signs.symptoms.get(symptoms[0])),
+            link => runs[0].run.as_deref().and_then(link),
+            smallest => smallest.as_ref().map(|(it, _)| context! { size => it.size, story => it.story, link => link(&it.run), file => it.run.join(portable::FILE).display().to_string() }),
+            }
+        };
+        let (new, undecided) = self.findings.split_at(self.new_findings().count());
+        let first = |all: &[Finding<'_>]| Vec::from_iter(all.iter().take(MAX_FINDINGS).map(shown));
+        context! {
+        counts => self.counts(), new => first(new), undecided => first(undecided), file => known::FILE,
+        more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),
+        known => Vec::from_iter(self.known.iter().map(|(entry, state)| (entry, state.words()))),
+        rules => Vec::from_iter(rules), assertions => Vec::from_iter(assertions), reached => results::reached(self.results),
+        }
+    }
+}
+
+fn also(finding: &Finding<'_>) -> String {
+    let others = finding
+        .symptoms
+        .iter()
+        .skip(1)
+        .take(MAX_SYMPTOMS)
+        .filter(|_| finding.conclusion() == Conclusion::Invalid);
+    Vec::from_iter(others.copied()).join("; ")
+}
+
+fn entry(finding: &Finding<'_>) -> String {
+    let remark = match &finding.smallest {
+        Some((it, _)) => {
+            format!("# run = \"NAME.tribunal\"  # a copy of {:?}\n", it.run.join(portable::FILE))
+        }
+        None => "# It was not shrunk, so this excuses its symptoms under any faults.\n".to_owned(),
+    };
+    finding.entry().text() + &remark
+}

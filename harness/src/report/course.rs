@@ -1,0 +1,329 @@
+//! The course of an anomaly: its operations in one order with the faults, the hit requests and the changes of leader around them.
+//!
+//! Faults are chosen by their distance from the writes of the anomaly. Only shrinking shows which of them it needs.
+
+use crate::check::analyze::Analysis;
+use crate::check::fault_results::FaultAttempt;
+use crate::check::signs::shortened;
+use crate::store::observations::Observations;
+use crate::store::{evidence, node_logs};
+use checkers::Anomaly;
+use history::internal::HOLD;
+use history::{Event, History, NodeId, Op, Time};
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::time::Duration;
+
+/// How many operations, faults and changes of leader are shown of each.
+const SHOWN: usize = 3;
+/// Anomalies whose writes are further apart belong to different spans, and older lines of a log to another moment.
+const GAP: Duration = Duration::from_secs(2);
+
+/// How long after a hit its evidence may be recorded.
+const DELAY_OF_HITS: Duration = Duration::from_millis(25);
+/// The same for a line of a log that has no time.
+const DELAY_OF_LOGS: Duration = Duration::from_millis(100);
+
+/// What is known of a run.
+#[derive(Clone, Copy)]
+pub struct Sources<'s> {
+    pub analysis: &'s Analysis,
+    pub history: &'s History,
+    pub observations: &'s Observations,
+    pub run: Option<&'s Path>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Course {
+    /// How many anomalies of its kind there are, and when; empty if it is the only one.
+    pub spans: String,
+    pub moments: Vec<Moment>,
+    /// The number of further faults in its period.
+    pub others: usize,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct Moment {
+    pub time: Time,
+    pub text: String,
+    /// For a fault, what shows its effect.
+    pub evidence: Option<String>,
+    pub log: Vec<String>,
+    /// Whether it is a power cut that has lost data.
+    #[serde(skip)]
+    pub is_loss: bool,
+    #[serde(skip)]
+    pub is_acknowledgement: bool,
+    #[serde(skip)]
+    until: Time,
+    #[serde(skip)]
+    node: Option<NodeId>,
+}
+
+/// A fact of `evidence.jsonl`.
+#[derive(Deserialize)]
+struct Hit {
+    seen_ns: i64,
+    caller: Option<NodeId>,
+    server: NodeId,
+    what: String,
+    listed: bool,
+}
+
+impl Moment {
+    fn new(time: Time, text: &str) -> Moment {
+        Moment { time, until: time, text: shortened(text), ..Moment::default() }
+    }
+
+    pub fn line(&self) -> String {
+        let evidence = self.evidence.iter().filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
+        format!("{} {}{}", self.time, self.text, evidence.collect::<String>())
+    }
+}
+
+impl Course {
+    pub fn lines(&self) -> Vec<String> {
+        self.moments.iter().map(Moment::line).collect()
+    }
+}
+
+impl<'s> Sources<'s> {
+    pub fn course(self, anomaly: &Anomaly) -> Course {
+        let (ops, times) = (
+            self.ops_of(&anomaly.events),
+            anomaly.events.iter().filter_map(|it| Some(self.history.entries().get(*it)?.time)),
+        );
+        let end = self.history.entries().last().map_or(Time::ZERO, |it| it.time);
+        let (from, to) = (
+            times.clone().min().filter(|_| !ops.is_empty()).unwrap_or(Time::ZERO),
+            times.max().unwrap_or(end),
+        );
+        let (from, to) = stated_period(&anomaly.story).filter(|_| ops.is_empty()).unwrap_or((from, to));
+
+        // What loses a write follows it, and what makes a read stale is in force during it.
+        let mut focus = Vec::from_iter(ops.iter().filter(|op| !op.call.is_read()).map(|op| self.period(op)));
+        focus.extend(focus.is_empty().then_some((to, to)));
+        let distance = |it: &Moment| {
+            focus.iter().map(|(begin, end)| it.time.since(*end).max(begin.since(it.until))).min()
+        };
+        let (mut faults, hits) =
+            (Vec::from_iter(self.analysis.faults.iter().filter_map(of_fault)), self.hits(&ops));
+        faults.retain(|it| hits.is_empty() || !it.text.starts_with("request"));
+
+        // Of each kind, only the nearest fault is shown, and those that have met a write.
+        let mut faults = Vec::from_iter(
+            faults
+                .into_iter()
+                .map(|it| (false, it))
+                .chain(hits)
+                .filter(|(_, it)| it.time <= to && from <= it.until + GAP / 10),
+        );
+        let loss =
+            faults.iter().filter(|(_, it)| it.is_loss && it.time >= from).map(|(_, it)| distance(it)).min();
+        faults.sort_by_cached_key(|(is_its, it)| {
+            (!is_its, !it.is_loss || Some(distance(it)) != loss, distance(it), it.until.since(it.time))
+        });
+        let own = faults.iter().filter(|(is_its, _)| *is_its).count();
+        let (all, mut kinds) = (faults.len(), std::collections::BTreeSet::new());
+        faults.retain(|(_, it)| {
+            kinds.insert(it.text.split(' ').next().map(str::to_owned))
+                || distance(it) < Some(GAP / 10)
+                || ops.is_empty()
+        });
+        faults.truncate(if own > 0 { own.min(SHOWN) } else { SHOWN });
+        let others = all - faults.len();
+
+        let mut moments = Vec::from_iter(faults.into_iter().map(|(_, it)| it));
+        let (first, last) = (
+            moments.iter().map(|it| it.time).min().unwrap_or(from),
+            moments.iter().map(|it| it.until + GAP).max().unwrap_or(to),
+        );
+        moments.extend(self.leaders().filter(|it| first <= it.time && it.time <= last.min(to)).take(SHOWN));
+        moments.extend(self.of_events(anomaly, &ops));
+        moments.sort_by_key(|it| it.time);
+        moments.iter_mut().for_each(|moment| moment.log = self.log(moment).unwrap_or_default());
+        Course { spans: self.spans(anomaly), moments, others }
+    }
+
+    /// Returns the operations that have one of these ascending events.
+    fn ops_of(self, events: &[usize]) -> Vec<Op<'s>> {
+        self.history
+            .ops()
+            .filter(|op| op.completed.iter().chain([&op.invoked]).any(|it| events.binary_search(it).is_ok()))
+            .collect()
+    }
+
+    fn period(self, op: &Op<'_>) -> (Time, Time) {
+        [op.invoked, op.completed.unwrap_or(op.invoked)]
+            .map(|event| self.history.entries()[event].time)
+            .into()
+    }
+
+    /// Returns the first operations of an anomaly, its last one, and its exits.
+    fn of_events(self, anomaly: &Anomaly, ops: &[Op<'_>]) -> Vec<Moment> {
+        let of_op = |op: &Op<'_>| {
+            let (call, outcome) = (op.call.to_string(), op.outcome.to_string());
+            let text = format!(
+                "{} → {}: {call:.120}: {outcome:.60}{}",
+                op.process,
+                op.node,
+                if outcome.chars().count() > 60 { "…" } else { "" }
+            );
+            Moment {
+                is_acknowledgement: op.outcome.is_ok() && !op.call.is_read(),
+                ..Moment::new(self.period(op).1, &text)
+            }
+        };
+        let exits = anomaly.events.iter().filter_map(|event| self.history.entries().get(*event)).filter_map(
+            |entry| {
+                let Event::Died { node, how } = &entry.event else { return None };
+                Some(Moment::new(entry.time, &format!("{node} exits: {how}")))
+            },
+        );
+        ops.iter()
+            .take(SHOWN - 1)
+            .chain(ops.iter().skip(SHOWN - 1).next_back())
+            .map(of_op)
+            .chain(exits)
+            .collect()
+    }
+
+    /// Returns the requests that faults have hit, each with whether one of these operations has probably caused it.
+    fn hits(self, ops: &[Op<'_>]) -> Vec<(bool, Moment)> {
+        let ids = |text: &str| {
+            Vec::from_iter(
+                text.split(|it: char| !it.is_alphanumeric())
+                    .filter(|it| it.contains(char::is_numeric))
+                    .map(str::to_owned),
+            )
+        };
+        let of_hit = |Hit { seen_ns, caller, server, what, .. }| {
+            let at = Time(
+                seen_ns.saturating_sub(self.observations.epoch_ns.unwrap_or(seen_ns)).max(0).cast_unsigned(),
+            );
+            let (named, is_open) = (
+                ids(what.split(' ').find(|word: &&str| word.starts_with('/')).unwrap_or_default()),
+                |op: &&Op<'_>| self.period(op).0 <= at && at <= self.period(op).1 + DELAY_OF_HITS,
+            );
+            let of_id = ops
+                .iter()
+                .filter(is_open)
+                .find(|op| ids(&op.call.to_string()).iter().any(|it| named.contains(it)));
+            let during =
+                of_id.or(ops.iter().find(is_open)).map(|op| format!("during {} of {}", op.call, op.process));
+
+            let at = of_id.map_or(at, |op| at.min(self.period(op).1));
+            let text = format!(
+                "{} → {server}: {what}",
+                caller.map_or("clients".to_owned(), |it: NodeId| it.to_string())
+            );
+            (
+                of_id.is_some(),
+                Moment {
+                    evidence: Some(shortened(&during.unwrap_or_default())),
+                    node: Some(server),
+                    ..Moment::new(at, &text)
+                },
+            )
+        };
+        let facts = self.run.map(|run| evidence::read_repairs(run, "hit")).unwrap_or_default();
+        facts
+            .iter()
+            .filter_map(|fact| Hit::deserialize(fact).ok())
+            .filter(|hit| !hit.listed)
+            .map(of_hit)
+            .collect()
+    }
+
+    fn leaders(self) -> impl Iterator<Item = Moment> {
+        let all = &self.observations.leaders;
+        let has_one =
+            all.iter().find(|(_, nodes)| !nodes.is_empty()).is_some_and(|(_, nodes)| nodes.len() == 1);
+        all.windows(2).filter(move |_| has_one).filter_map(|pair| {
+            let ((_, before), (time, now)) = (&pair[0], &pair[1]);
+            let (node, text) = match now.iter().find(|it| !before.contains(it)) {
+                Some(new) => (
+                    new,
+                    before.iter().find(|it| now.contains(it)).map_or("becomes leader".to_owned(), |old| {
+                        format!("becomes leader, while {old} still reports to be one")
+                    }),
+                ),
+                None => {
+                    (before.iter().find(|it| !now.contains(it) && !now.is_empty())?, "steps down".to_owned())
+                }
+            };
+            Some(Moment { node: Some(*node), ..Moment::new(*time, &format!("{node} {text}")) })
+        })
+    }
+
+    fn log(self, moment: &Moment) -> Option<Vec<String>> {
+        let lines = node_logs::last_lines(
+            self.run?,
+            self.observations.epoch_ns?,
+            moment.node?,
+            &[moment.time + DELAY_OF_LOGS],
+        )
+        .pop()?;
+        let recent = lines
+            .iter()
+            .skip(lines.len().saturating_sub(2))
+            .filter(|line| moment.time.since(line.time) < GAP);
+        Some(recent.map(|line| format!("{}: {:.160}", line.node, line.text)).collect())
+    }
+
+    fn spans(self, anomaly: &Anomaly) -> String {
+        let same =
+            self.analysis.reports.iter().flat_map(|it| &it.anomalies).filter(|it| it.name == anomaly.name);
+        let first = |it: &Anomaly| {
+            it.events
+                .iter()
+                .filter_map(|event| self.history.entries().get(*event))
+                .find(|it| !matches!(it.event, Event::Inject(_) | Event::Injected { .. }))
+        };
+        let mut times = Vec::from_iter(same.filter_map(first).map(|entry| entry.time));
+        times.sort();
+
+        let span = |times: &[Time]| {
+            if let [first, .., last] = times {
+                format!("{} from {first} to {last}", times.len())
+            } else {
+                format!("1 at {}", times[0])
+            }
+        };
+        let spans = Vec::from_iter(times.chunk_by(|one, next| next.since(*one) < GAP).map(span));
+        if times.len() > 1 {
+            shortened(&format!("Anomalies of this kind: {}.", spans.join(", ")))
+        } else {
+            String::new()
+        }
+    }
+}
+
+fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
+    let is_hold = fault.label() == HOLD;
+    let trigger = fault
+        .moment
+        .as_ref()
+        .filter(|_| !is_hold)
+        .map(|it| format!(", at {}", it.trim_start_matches("received:")))
+        .unwrap_or_default();
+    let end = fault.until.filter(|_| !is_hold).map(|until| format!(", until {until}")).unwrap_or_default();
+    (fault.result != "skipped").then(|| Moment {
+        evidence: Some(shortened(&fault.evidence)),
+        is_loss: fault.kind == history::FaultKind::Crash
+            && fault.evidence.matches(" unsynced ").count() > fault.evidence.matches(" 0 unsynced ").count(),
+        until: if is_hold { fault.at + GAP / 5 } else { fault.until.unwrap_or(Time::NEVER) },
+        node: fault.victims.first().copied().filter(|_| fault.victims.len() == 1),
+        ..Moment::new(fault.at, &format!("{}{trigger}{end}", fault.fault))
+    })
+}
+
+/// Returns the period that the explanation of a rule names. A command is no event of the history.
+fn stated_period(story: &str) -> Option<(Time, Time)> {
+    let is_time = |word: &&str| word.contains('.') && word.ends_with('s');
+    let words =
+        story.lines().next()?.split(' ').map(|word| word.trim_end_matches([',', '.'])).filter(is_time);
+    let mut times = words.filter_map(|word| Some(Time::ZERO + nemesis::duration(word).ok()?));
+    let first = times.next()?;
+    Some(times.next().filter(|end| *end > first).map_or((Time::ZERO, first), |end| (first, end)))
+}
