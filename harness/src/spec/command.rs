@@ -152,7 +152,7 @@ mod tests {
     /// Together these lines set every option to a value other than its default. `␣` is a blank within a word.
     const LINES: [&str; 10] = [
         "raft",
-        "raft --on docker --compose compose.yaml",
+        "raft --on docker --compose compose.yaml --step 7:request:lose",
         "etcd --on kubernetes --kube-context a --manifests b.yaml --manifests c --tribunal-image d --unprivileged --allow e,f",
         "etcd --on kubernetes --namespace a --selector app=etcd",
         "raft --on vm --kernel linux/boot/vmlinuz --branch 1.5s:3 --delay-threads --disk-model posix --first-start synced --processors 3 --strike 1s:hold,2s:kill@held",

@@ -361,8 +361,8 @@ impl Rules {
             checks.push(implied("assertions", Method::Assertions { is_requested: false }, &[]));
         }
 
-        // Without any load, a node has no work to show.
-        let has_load = workload != NONE || checks.iter().any(Check::is_load);
+        // Without any load, a node has no work to show. The command of `steps` has ended before the repairs.
+        let has_load = spec.steps.is_empty() && (workload != NONE || checks.iter().any(Check::is_load));
         checks.retain(|check| has_load || !matches!(check.method, Method::Progress(..)));
         checks
     }

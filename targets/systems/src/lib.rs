@@ -5,6 +5,8 @@
 //! hosts or faults.
 
 mod application;
+#[doc(hidden)]
+pub mod assertions;
 pub mod command;
 mod compat;
 mod defined;

@@ -11,7 +11,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use systems::supervisor::{ASSERTIONS_FOLDER, assertions::OF_CLIENTS};
+use systems::assertions::OF_CLIENTS;
+use systems::supervisor::ASSERTIONS_FOLDER;
 
 #[derive(Deserialize)]
 struct Line {

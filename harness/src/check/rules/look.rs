@@ -148,7 +148,7 @@ pub fn prepare(check: &Check, variables: &Variables, history: Option<&Path>) -> 
     command.envs(environment(variables).into_iter().filter(|_| check.is_live()));
     command.envs(check.environment.iter().cloned());
     if check.is_load() {
-        let variable = systems::supervisor::assertions::of_client(&variables.dir);
+        let variable = systems::assertions::of_client(&variables.dir);
         command.envs(variable.map_err(|why| format!("cannot create a file for its assertions: {why}"))?);
     }
     Ok(command)

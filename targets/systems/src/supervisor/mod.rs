@@ -4,8 +4,6 @@
 //! the node is the leader, and exits when one of them does. Signals reach all of them, because the harness sends them
 //! to the whole process tree.
 
-#[doc(hidden)]
-pub mod assertions;
 mod container;
 mod journal;
 mod leadership;
@@ -15,8 +13,8 @@ mod simulated_setup;
 mod unit;
 mod user;
 
+pub(crate) use crate::assertions::VARIABLE as ASSERTIONS_VARIABLE;
 pub use crate::probe::Probe;
-pub(crate) use assertions::VARIABLE as ASSERTIONS_VARIABLE;
 #[doc(hidden)]
 pub use container::commands as test_commands;
 pub use members::{MembersRequest, MembersSpec};
@@ -386,7 +384,7 @@ impl NodeSpec {
 
     fn new_assertions_file(&self, process: &Process) -> Result<PathBuf, String> {
         let folder = self.variables.dir.join(ASSERTIONS_FOLDER);
-        let created = fs::create_dir_all(&folder).and_then(|()| assertions::new_file(&folder, ""));
+        let created = fs::create_dir_all(&folder).and_then(|()| crate::assertions::new_file(&folder, ""));
         let file =
             created.map_err(|error| format!("cannot create a file in {}: {error}", folder.display()))?;
         self.change_owner(process, &file).map(|()| file)

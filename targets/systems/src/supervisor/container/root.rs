@@ -1,6 +1,7 @@
 //! Makes an image the root of the calling thread, with a layer for its changes, and with its mounts.
 
-use super::super::{ASSERTIONS_FOLDER, assertions};
+use super::super::ASSERTIONS_FOLDER;
+use crate::assertions;
 use linux::virtual_time::containers::{Container, LAYER, Mount, SOURCES, forbid_mounts};
 use linux::virtual_time::internal::{HOME, HOOKS, RUN};
 use nix::mount::MsFlags;

@@ -1,5 +1,6 @@
 //! The files to which the libraries of Antithesis write assertions.
 
+use linux::virtual_time::internal::ASSERTIONS_FOLDER;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -22,6 +23,6 @@ pub fn new_file(folder: &Path, prefix: &str) -> io::Result<PathBuf> {
 /// # Errors
 /// Those of [`new_file`].
 pub fn of_client(node: &Path) -> io::Result<Option<(&'static str, PathBuf)>> {
-    let folder = std::path::absolute(node.join(super::ASSERTIONS_FOLDER))?;
+    let folder = std::path::absolute(node.join(ASSERTIONS_FOLDER))?;
     folder.is_dir().then(|| Ok((VARIABLE, new_file(&folder, OF_CLIENTS)?))).transpose()
 }
