@@ -96,23 +96,6 @@ pub fn without_colours(output: &str) -> String {
     output.split_inclusive('\n').flat_map(anstream::adapter::strip_str).collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_text_of_a_coloured_log_stays() {
-        for (output, text) in [
-            ("\x1b[31mERROR\x1b[0m \x1b[38;5;208mé\x1b[m\n", "ERROR é\n"),
-            ("\x1b[1mbold\x1b(B\x1b[m\tcell\r\n", "bold\tcell\r\n"),
-            ("\x1b]8;;file:///a.rs\x1b\\a.rs\x1b]8;;\x1b\\:3", "a.rs:3"),
-            ("\x1b]0;no end\nnext [31m", "next [31m"),
-        ] {
-            assert_eq!(without_colours(output), text, "{output:?}");
-        }
-    }
-}
-
 /// The statuses by which gRPC reports a failure, from the code 1 on.
 pub const GRPC_FAILURES: &str = "cancelled unknown invalid-argument deadline-exceeded not-found already-exists permission-denied \
     resource-exhausted failed-precondition aborted out-of-range unimplemented internal unavailable data-loss unauthenticated";
@@ -140,4 +123,21 @@ pub fn http_headers(text: &str) -> Option<Vec<(String, String)>> {
         is_allowed.then(|| (name.to_owned(), value.trim().to_owned()))
     };
     text.split('&').map(header).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_text_of_a_coloured_log_stays() {
+        for (output, text) in [
+            ("\x1b[31mERROR\x1b[0m \x1b[38;5;208mé\x1b[m\n", "ERROR é\n"),
+            ("\x1b[1mbold\x1b(B\x1b[m\tcell\r\n", "bold\tcell\r\n"),
+            ("\x1b]8;;file:///a.rs\x1b\\a.rs\x1b]8;;\x1b\\:3", "a.rs:3"),
+            ("\x1b]0;no end\nnext [31m", "next [31m"),
+        ] {
+            assert_eq!(without_colours(output), text, "{output:?}");
+        }
+    }
 }
