@@ -205,12 +205,28 @@ fn fetch_page(url: &str) -> Result<String, String> {
     let address = addresses.next().ok_or_else(|| format!("{host} has no address"))?;
     let request = format!("GET /{path} HTTP/1.0\r\nHost: {host}\r\n{login}\r\n");
     let response = exchange(connect(&address)?, &request, |_| false)?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
-    let status = head.lines().next().unwrap_or_default();
-    if statuses.split(',').any(|accepted| status.split(' ').nth(1) == Some(accepted)) {
-        Ok(body.to_owned())
-    } else {
-        Err(format!("http://{host}/{path}: {status:?}, but the probe's `status` is [{statuses}]"))
+    accepted_body(&response, statuses).map_err(|why| format!("http://{host}/{path}: {why}"))
+}
+
+/// Returns the body of a response with one of these statuses. A server may end the connection before it has ended its headers.
+fn accepted_body(response: &str, statuses: &str) -> Result<String, String> {
+    let mut headers = vec![httparse::EMPTY_HEADER; response.lines().count()];
+    let mut head = httparse::Response::new(&mut headers);
+    let parsed = httparse::ParserConfig::default()
+        .allow_multiple_spaces_in_response_status_delimiters(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .parse_response(&mut head, response.as_bytes());
+
+    let line: String = response.lines().next().unwrap_or_default().chars().take(200).collect();
+    match (head.code, parsed) {
+        (None, _) if response.is_empty() => Err("it did not respond".to_owned()),
+        (None, _) => Err(format!("{line:?} is not HTTP/1; use `tcp` or `command` for other protocols")),
+        (Some(code), _) if !statuses.split(',').any(|it| it.parse() == Ok(code)) => {
+            Err(format!("{line:?}, but the probe's `status` is [{statuses}]"))
+        }
+        (_, Ok(httparse::Status::Complete(length))) => Ok(response[length..].to_owned()),
+        _ => Ok(String::new()),
     }
 }
 
@@ -295,6 +311,9 @@ mod tests {
         assert_eq!(check("HTTP/1.1 200 OK\r\n\r\nis_leader 1\n"), Ok(()));
         assert!(check("HTTP/1.1 200 OK\r\n\r\nis_leader 0\n").unwrap_err().contains("is_leader 0"));
         assert!(check("HTTP/1.1 503 Unavailable\r\n\r\nis_leader 1").unwrap_err().contains("503"));
+        assert_eq!(check("HTTP/1.0  200\nodd header\n\nis_leader 1"), Ok(()));
+        assert!(check("-ERR 200 is_leader 1\r\n").unwrap_err().contains("is not HTTP/1"));
+        assert!(check("").unwrap_err().contains("did not respond"));
     }
 
     #[test]
