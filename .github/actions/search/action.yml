@@ -3,7 +3,10 @@ description: Installs Tribunal, searches a system for bugs in the simulator, and
 inputs:
   system:
     description: The path of a definition, or the name of a built-in system
-    required: true
+  compose:
+    description: The path of a Compose file, instead of a system
+  command:
+    description: A test suite to run under faults, as a line for the shell
   release:
     description: The tag of the release that has Tribunal's package
     required: true
@@ -51,9 +54,13 @@ runs:
       shell: bash
       env:
         SYSTEM: ${{ inputs.system }}
+        COMPOSE: ${{ inputs.compose }}
+        COMMAND: ${{ inputs.command }}
         BUDGET: ${{ inputs.time-budget }}
         NAME: ${{ inputs.name }}
-      run: tribunal search "$SYSTEM" --time-budget "$BUDGET" --corpus "store/corpus/$NAME" --store "store/searches/$NAME"
+      run: |
+        tribunal search ${SYSTEM:+"$SYSTEM"} ${COMPOSE:+--compose "$COMPOSE"} --time-budget "$BUDGET" \
+          --corpus "store/corpus/$NAME" --store "store/searches/$NAME" ${COMMAND:+-- sh -c "$COMMAND"}
 
     # A search that has found a bug has learned something too.
     - if: always() && steps.corpus.outcome == 'success'
