@@ -68,7 +68,13 @@ pub fn around_last(whole: &Candidate, history: &History, end: Option<Time>) -> V
         part.move_earlier(Time::ZERO, from)
     };
 
-    let mut parts = Vec::from(MARGINS.map(window));
+    // Without the rest of the run, the count of visits means another thread, and the first is the one that others overtake.
+    let at_first_visit = |mut part: Candidate| {
+        part.strikes[0].at.nth = None;
+        part
+    };
+
+    let mut parts = MARGINS.map(window).map(|part| [at_first_visit(part.clone()), part]).concat();
     parts.extend([without_faults, alone, whole.clone()]);
     parts.dedup();
     parts
