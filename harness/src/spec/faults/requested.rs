@@ -67,8 +67,18 @@ impl RequestedFaults {
                     HarnessError::new(format!("follow the plan {}", name.display()), why)
                         .advise("See docs/reference/plans.md for the format of plans.")
                 };
-                let plan = Plan::read(&plan.text(), &registry(system), nodes, rng.split("open steps"));
-                plan.map(RequestedFaults::Plan).map_err(failed)
+                let read = |nodes| {
+                    Plan::read(&plan.text(), &registry(system), nodes, rng.split("open steps"))
+                        .map(RequestedFaults::Plan)
+                };
+
+                // A plan that lets spare nodes join may also name them.
+                let with_spares = || {
+                    read(nodes + spec.on.backend().spares(nodes).ok()?)
+                        .ok()
+                        .filter(|it| it.needs(Need::Spares))
+                };
+                read(nodes).or_else(|why| with_spares().ok_or(why)).map_err(failed)
             }
         }
     }
