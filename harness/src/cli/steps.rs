@@ -6,7 +6,8 @@ use super::terminal::{self, signals};
 use crate::explore::steps::{Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
 use crate::report::count::counted;
 use crate::spec::faults::registry;
-use crate::spec::{Faults, setup};
+use crate::spec::secrets::Secrets;
+use crate::spec::{Faults, TestSpec, setup};
 use cluster::{HarnessError, Roles};
 use rayon::prelude::*;
 use serde_json::json;
@@ -16,24 +17,22 @@ use std::sync::{Mutex, PoisonError};
 /// Prints a row for each request and way of failing. Returns `Exit::Invalid` if one breaks a rule.
 pub fn steps(args: TestArgs, tries_pairs: bool) -> Exit {
     terminal::start_logging();
-    let command = args.command.clone();
-    let (ways, roles, seed) = match setting(args, tries_pairs) {
+    let (ways, roles, runner) = match setting(args, tries_pairs) {
         Ok(found) => found,
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
 
-    let explored = signals::stop_flag().and_then(|stop| {
-        let options = options_of_runs(std::env::args().skip(2), seed.is_some());
-        explore(&Steps { runner: Runner { options, command, seed }, roles, stop: &stop }, &ways, tries_pairs)
-    });
+    let explored = signals::stop_flag()
+        .and_then(|stop| explore(&Steps { runner, roles, stop: &stop }, &ways, tries_pairs));
     match explored {
         Ok((rows, left_out)) => conclude(&rows, &left_out),
         Err(error) => terminal::fail(&error, signals::exit_after_error()),
     }
 }
 
-/// Returns the ways in which requests are to fail, the roles of the system, and the seed of exact runs.
-fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Option<u64>), HarnessError> {
+/// Returns the ways in which requests are to fail, the roles of the system, and how the command is run.
+fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Runner), HarnessError> {
+    let command = args.command.clone();
     let (spec, _) = super::test::spec_of(TestArgs { command: Vec::new(), ..args })?;
     let refused = |why: String| HarnessError::new("use these ways of failing", why);
     let list = match &spec.faults {
@@ -56,7 +55,11 @@ fn setting(args: TestArgs, tries_pairs: bool) -> Result<(Vec<String>, Roles, Opt
             )));
         }
     }
-    Ok((list.split(',').map(|way| way.trim().to_owned()).collect(), system.application().roles.clone(), seed))
+
+    let ways = list.split(',').map(|way| way.trim().to_owned()).collect();
+    let options = options_of_runs(std::env::args().skip(2), seed.is_some());
+    let secrets = Secrets::of(&TestSpec { command: command.clone(), ..spec }, &system);
+    Ok((ways, system.application().roles.clone(), Runner { options, command, seed, secrets }))
 }
 
 /// Returns the words that the user has typed before the command, without those that are for `steps` itself.
@@ -104,12 +107,13 @@ fn failures<'f>(
     }));
 
     let is_lost = is_exact && ways.iter().any(|way| way == "request:lose");
-    let count =
-        all.extract_if(.., |(step, way)| is_lost && step.is_undone && *way == "request:lose-reply").count();
+    let count = all
+        .extract_if(.., |(step, way)| is_lost && step.leaves_nothing && *way == "request:lose-reply")
+        .count();
     left_out.extend((count > 0).then(|| LeftOut {
-        name: "lost replies inside transactions".to_owned(),
+        name: "lost replies of reads, and inside transactions".to_owned(),
         count,
-        why: "the rollback makes them the same as lost requests".to_owned(),
+        why: "no change remains, so they are the same as lost requests".to_owned(),
         is_repetition: true,
     }));
     all

@@ -200,8 +200,20 @@ fn the_default_faults_find_a_retry_that_is_not_idempotent_and_a_worker_that_give
 fn steps_names_the_one_request_whose_retry_is_not_idempotent() {
     let bank = Bank::new();
     let mut command = bank.command("steps bank.toml --on netns --set bug=charges-again --set worker=no-work --nemesis request:lose,request:lose-reply");
-    command.args(["--", "sh", "-c", "curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/$$"]);
+    command.args([
+        "--",
+        "sh",
+        "-c",
+        "echo given $0; curl -sf -X POST http://$TRIBUNAL_HOST_FRONT:7000/$$",
+        "--api-token=open-sesame",
+    ]);
     let ended = bank.expect(1, &mut command, "2 requests between nodes; 4 runs");
+    let log = Command::new("grep")
+        .args(["-rh", "--include=command.log", "given", "store"])
+        .current_dir(&bank.0)
+        .output();
+    let log = ProgramResult::of(log.unwrap()).out;
+    assert!(log.contains("given --api-token=") && !(log + &ended.out).contains("sesame"), "{}", ended.out);
 
     let broken = Vec::from_iter(ended.out.lines().filter(|line| line.contains("BREAKS")));
     let is_charge = |line: &&str| {

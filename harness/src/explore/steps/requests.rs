@@ -28,8 +28,8 @@ pub struct Step {
     pub nth: usize,
     /// Its place among all requests of the run.
     pub number: u32,
-    /// Whether the end of its connection undoes it, so that a lost reply is the same as a lost request.
-    pub is_undone: bool,
+    /// Whether it only reads, or the end of its connection undoes it, so that a lost reply is the same as a lost request.
+    pub leaves_nothing: bool,
     kind: Request,
 }
 
@@ -101,7 +101,8 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
         if *tried_of_kind < MAX_OF_KIND && tried.as_ref().is_none_or(|tried| **tried < MAX_REPETITIONS) {
             *tried_of_kind += 1;
             tried.into_iter().for_each(|tried| *tried += 1);
-            let (number, is_undone) = (listed[place].number, is_in_transaction(&listed[..=place]));
+            let (number, leaves_nothing) =
+                (listed[place].number, is_read(request) || is_in_transaction(&listed[..=place]));
             let place = if nth > 1 { format!(" ({nth})") } else { String::new() };
             let selection = format!("links={caller}/{server}:port={port}{}:nth={nth}", filter(&kind));
 
@@ -111,7 +112,7 @@ pub fn steps(facts: &[Value], roles: &Roles) -> (Vec<Step>, Vec<LeftOut>) {
                 nth,
                 kind,
                 number,
-                is_undone,
+                leaves_nothing,
             });
             continue;
         }
@@ -145,6 +146,12 @@ fn contents(listed: &[Listed]) -> Vec<Option<Vec<u32>>> {
         }
     };
     listed.iter().map(content).collect()
+}
+
+/// Returns whether a request certainly changes nothing. A SELECT may call a function, and a GET of HTTP may do anything.
+fn is_read(request: &Request) -> bool {
+    const OF_REDIS: &str = "EXISTS GET HEXISTS HGET HGETALL HMGET LLEN LRANGE MGET SCARD SISMEMBER SMEMBERS TTL ZCARD ZRANGE ZSCORE";
+    request.protocol == Protocol::Redis && OF_REDIS.split(' ').any(|verb| verb == request.verb)
 }
 
 /// Returns whether the last request is an ordinary statement in a transaction that has only had such.
@@ -227,6 +234,18 @@ mod tests {
             [":method=PUT:path=/v1/orders/*/pay:nth=1", ":method=PUT:path=/v1/orders/*:nth=2", ":nth=3"];
         assert_eq!((selections, left_out), (expected.to_vec(), Vec::new()));
         assert_eq!(steps[1].name, "app → db: PUT /v1/orders/b8 (2)");
+    }
+
+    #[test]
+    fn only_plain_reads_and_uncommitted_statements_leave_nothing() {
+        let harmless = [("redis", "GET"), ("sql", "BEGIN"), ("sql", "INSERT a")];
+        let others = [("sql", "COMMIT"), ("sql", "SELECT a"), ("redis", "GETDEL"), ("http", "GET /a")];
+        let (steps, _) =
+            steps_of(harmless.into_iter().chain(others).map(|(protocol, words)| (protocol, words, None)));
+        assert_eq!(
+            Vec::from_iter(steps.iter().map(|it| it.leaves_nothing)),
+            [true, true, true, false, false, false, false]
+        );
     }
 
     #[test]

@@ -5,7 +5,9 @@ use crate::backends::nodes::program;
 use crate::explore::sweep::child::run_until_stopped;
 use crate::spec::command::quote_for_shell;
 use crate::spec::faults::steps::NONE;
+use crate::spec::passwords;
 use crate::spec::rules::OF_COMMAND;
+use crate::spec::secrets::Secrets;
 use crate::store::evidence;
 use cluster::HarnessError;
 use serde_json::Value;
@@ -24,6 +26,8 @@ pub struct Runner {
     pub command: Vec<String>,
     /// The seed of all runs in the simulator.
     pub seed: Option<u64>,
+    /// What the command may print, but no file may keep.
+    pub secrets: Secrets,
 }
 
 /// A run that has ended.
@@ -60,7 +64,7 @@ impl Runner {
     }
 
     pub(super) fn command(&self, fault: &str) -> String {
-        format!("tribunal {}", quote_for_shell(&self.words("tribunal", fault)))
+        format!("tribunal {}", quote_for_shell(&passwords::hide(&self.words("tribunal", fault))))
     }
 
     /// Returns the arguments of a run with this fault. `program` is how the command in it calls Tribunal.
@@ -103,8 +107,8 @@ impl Runner {
         let run = PathBuf::from(
             result["run"].as_str().ok_or_else(|| failed("it has no run directory".to_owned()))?,
         );
-        let _only_for_reading =
-            fs::write(run.join(OUTPUT_FILE), [&output.stdout[..], &output.stderr].concat());
+        let whole = format!("{printed}{}", String::from_utf8_lossy(&output.stderr));
+        let _only_for_reading = fs::write(run.join(OUTPUT_FILE), self.secrets.masked(&whole));
         let [hits, spared, repairs] =
             ["hit", "spared", "repaired"].map(|fact| evidence::read_repairs(&run, fact));
         let count = repairs.iter().filter_map(|it| it["count"].as_u64()).sum::<u64>() as usize;
