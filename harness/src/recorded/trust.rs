@@ -66,8 +66,13 @@ pub(super) fn is_inert_in(Setting(text): &Setting, system: &SystemSpec) -> bool 
     let is_switch = ["true", "false"].contains(&value);
     let is_level =
         name == "isolation" && value.bytes().all(|letter| letter.is_ascii_alphabetic() || letter == b'-');
-    let is_drawn = definition.application().swarm.get(name).is_some_and(|range| range.contains(value));
-    is_number || is_switch || is_level || is_drawn
+    let of_scenarios = definition.scenarios.iter().flat_map(|it| [&it.set, &it.client]);
+    let is_drawn = of_scenarios
+        .chain([&definition.application().swarm])
+        .filter_map(|it| it.get(name))
+        .any(|it| it.contains(value));
+    let is_scenario = name == "scenario" && definition.scenarios.iter().any(|it| it.name == value);
+    is_number || is_switch || is_level || is_drawn || is_scenario
 }
 
 /// Gets the user's consent to tests that were read from the directory `from` and not recorded there, if they have an
@@ -124,11 +129,13 @@ mod tests {
             "etcd --set snapshot_count=77 --client-option serializable_reads=true",
             "consul --set snapshot_interval=\"1s\"",
             "postgres --client-option isolation=read-committed",
+            "etcd --set scenario=upgrade --set etcd_program=\"etcd-previous\"",
         ] {
             assert_eq!(needs(line), None, "{line}");
         }
         for line in [
             "etcd --set snapshot_count=7;reboot",
+            "etcd --set scenario=upgrade --set etcd_program=\"reboot\"",
             "spark --set java=-javaagent:a.jar",
             "consul --set snapshot_interval=$(reboot)",
             "etcd --client-option tls.key=/etc/key.pem",
