@@ -117,7 +117,7 @@ fn readable(started: &str) -> String {
     }
 }
 
-/// Deletes the data directories of the nodes, and the snapshots that faults have taken of them. Their logs remain.
+/// Deletes the data directories of the nodes, their shared volumes, and the snapshots of faults. Their logs remain.
 ///
 /// # Errors
 /// If a directory cannot be deleted.
@@ -130,6 +130,7 @@ pub fn delete_node_data(run: &RunDirectory) -> Result<(), HarnessError> {
 
     for data in nodes
         .flat_map(of_node)
+        .chain(["nodes/volumes".into()])
         .filter(is_inside)
         .map(|name| run.path.join(name))
         .filter(|data| !data.is_symlink())

@@ -84,6 +84,7 @@ fn simulated_containers_see_what_those_of_an_engine_see() {
     assert!(warnings.contains("store has exited, and its restart policy has started it again"), "{warnings}");
     assert_eq!(project.reports()["assertions"]["summary"], "0 of 1 assertions failed");
     assert_eq!(fs::read_to_string(project.path("bound/file")).unwrap(), "mine\n");
+    assert!(!project.path("store/latest/nodes/volumes").exists(), "a valid run keeps no data");
 
     let real = services.shell(". ./.env; docker compose -f view.yaml -p $IMAGE run --rm -T view");
     let simulated = fs::read_to_string(project.path("store/latest/nodes/service-view-1/output.log")).unwrap();
@@ -168,6 +169,12 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
         project.expect(1, &format!("search --compose shop.yaml --store {bug} --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
         services.shell(&format!("grep -r --include verdict.json {symptom} {bug}"));
     }
+
+    // One hold causes the race, among the hundreds of its run.
+    let run = services.shell("dirname $(grep -rl --include verdict.json receipts=equal race | head -n 1)");
+    let shrunk = project.expect(1, &format!("shrink {} --time-budget 15m", run.trim())).out;
+    assert!(shrunk.contains("0 operations, 1 fault,"), "{shrunk}");
+    assert!(project.expect(1, "replay store/latest/bug.tribunal --trust").out.contains("event for event"));
 }
 
 #[test]
