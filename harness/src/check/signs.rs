@@ -103,7 +103,8 @@ pub fn is_exit(symptom: &str) -> bool {
     symptom.starts_with("deaths: ")
 }
 
-/// Returns the checker and the name of an anomaly, followed by the message of an exit, by a line of a log, or by each test that has failed.
+/// Returns the checker and the name of an anomaly, followed by the message of an exit, by a line of a log, by each test that has
+/// failed, or by the sentence that a check has printed.
 pub fn symptoms(checker: &str, Anomaly { name, story, .. }: &Anomaly) -> Vec<String> {
     static FAILED_TEST: LazyLock<Regex> = LazyLock::new(|| {
         Regex::new(r"(?m)^(?:(?:FAILED|ERROR) ([^ (\n]+)|(?:--- FAIL|FAIL|ERROR): ([^ \n]+) \(|test ([^ \n]+) \.\.\. FAILED)").expect("the pattern is constant")
@@ -133,12 +134,25 @@ pub fn symptoms(checker: &str, Anomaly { name, story, .. }: &Anomaly) -> Vec<Str
     {
         const LINES_BEFORE: usize = 2;
         messages.extend(story.lines().nth(number.min(LINES_BEFORE + 1)).map(|line| masked(line, &[])));
+    } else if story.lines().next().is_some_and(|it| it.contains(" check printed")) {
+        messages.extend(story.lines().nth(1).and_then(sentence));
     }
     if messages.is_empty() {
         vec![plain]
     } else {
         messages.iter().map(|message| format!("{plain}: {}", shortened(message))).collect()
     }
+}
+
+/// Returns a line with `*` for all but its plain words, if it has enough of these. A row of data would make each run a finding.
+fn sentence(line: &str) -> Option<String> {
+    const FEWEST_WORDS: usize = 6;
+    let is_plain = |word: &str| word.trim_end_matches([',', '.', ':']).chars().all(char::is_alphabetic);
+
+    let mut words =
+        Vec::from_iter(line.split_whitespace().map(|word| if is_plain(word) { word } else { "*" }));
+    words.dedup();
+    (words.iter().filter(|word| **word != "*").count() >= FEWEST_WORDS).then(|| words.join(" "))
 }
 
 /// Replaces numbers, times and ids by `*`, except for those to be `kept`.
@@ -183,6 +197,12 @@ mod tests {
             "c: a.py::t1 & c: TestB"
         );
         assert_eq!(of("c", "c", "The command ran from 1s\ncharges=7 jobs=0"), "c: charges=* jobs=0");
+        let printed = |line| of("c", "c", &format!("At 1s the check printed:\n{line}\nmore"));
+        assert_eq!(
+            printed("the watch 'ann' got [4, 5, 7], so it has a gap"),
+            "c: the watch * got * so it has a gap"
+        );
+        assert_eq!(printed("seat=3 ann bob"), "c");
         assert_eq!(family(&of("linearizable", "stale read", "")), family("set-full: stale element"));
         assert_ne!(family("set: lost element"), family("set-full: stale element"));
     }

@@ -148,7 +148,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     terminal::print(&format!("{size}{places}, results in {directory}\n"));
 
     let progress = SweepProgress::new();
-    let Outcome { results, left, failure, conclusion } = match submission {
+    let Outcome { results, left, failure, best } = match submission {
         Some(submission) => submission.run(sweep, options.limits, &stop, &progress)?,
         None => sweep.run(options.limits, &stop, &progress)?,
     };
@@ -159,7 +159,12 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     if options.shrinks && failure.is_none() {
         unfinished = sweep.shrink(&results, &mut triage, open, &stop, &progress);
     }
+    // A sweep that has stopped at a run must not pass without its other tests.
+    if !options.limits.fail_fast {
+        triage.recognise(&results);
+    }
     sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
+    let conclusion = results::conclusion(&results, &triage.known).max(best);
 
     let unsaved = publish(
         (&results, conclusion),
@@ -204,8 +209,9 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
              earlier sweeps",
         );
     }
-    let (conclusion, mut triage) =
-        (merged.conclusion(&known), Triage { known, ..Triage::read(&args.sweeps) });
+    let mut triage = Triage { known, ..Triage::read(&args.sweeps) };
+    triage.recognise(&merged.results);
+    let conclusion = merged.conclusion(&triage.known);
     let corpus = merged.is_search.then(|| Corpus::at(search.corpus.as_deref(), &TestSpec::new("").store));
     if let Err(error) = publish((&merged.results, conclusion), &mut triage, corpus.as_ref(), &args.sweeps) {
         return Exit::of(conclusion).combine(terminal::fail(&error, Exit::Harness));

@@ -51,9 +51,9 @@ pub struct Moment {
     pub log: Vec<String>,
     /// Whether it is a power cut that has lost data.
     #[serde(skip)]
-    pub is_loss: bool,
+    is_loss: bool,
     #[serde(skip)]
-    pub is_acknowledgement: bool,
+    is_acknowledgement: bool,
     #[serde(skip)]
     until: Time,
     #[serde(skip)]
@@ -84,6 +84,14 @@ impl Moment {
 impl Course {
     pub fn lines(&self) -> Vec<String> {
         self.moments.iter().map(Moment::line).collect()
+    }
+
+    /// Returns an acknowledged write, and the power cut that has lost data after it.
+    pub fn unsynced_write(&self) -> Option<(&Moment, &Moment)> {
+        let cut = self.moments.iter().find(|it| it.is_loss)?;
+        let is_before =
+            |it: &&Moment| it.is_acknowledgement && it.time <= cut.time + Duration::from_millis(5);
+        Some((self.moments.iter().rfind(is_before)?, cut))
     }
 }
 
@@ -169,9 +177,11 @@ impl<'s> Sources<'s> {
                 op.node,
                 if outcome.chars().count() > 60 { "…" } else { "" }
             );
+            // A timeout says nothing about the moment of the effect. What matters is whether a fault came after the call.
+            let (invoked, completed) = self.period(op);
             Moment {
                 is_acknowledgement: op.outcome.is_ok() && !op.call.is_read(),
-                ..Moment::new(self.period(op).1, &text)
+                ..Moment::new(if op.outcome.is_unknown() { invoked } else { completed }, &text)
             }
         };
         let exits = anomaly.events.iter().filter_map(|event| self.history.entries().get(*event)).filter_map(

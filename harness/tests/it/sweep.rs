@@ -59,6 +59,11 @@ fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
     );
     let known = sweep(0, "known", "--bug stale-local-reads --seeds 4-9 --fail-fast");
     assert!(known.contains("6 runs") && known.contains("<b>: still there"), "{known}");
+    let related = sweep(0, "related", "--bug stale-local-reads --workload set-full --seeds 3");
+    assert!(
+        related.contains("; also as set-full: stale element") && !known.contains("also as"),
+        "{related}{known}"
+    );
     project.expect(0, &format!("merge {}", verdicts(&project.path("known")).1.display()));
     assert!(file("known", "findings.xml").contains("name=\"&lt;b&gt;\"><skipped"));
 
@@ -72,6 +77,18 @@ fn a_sweep_fails_only_for_new_findings_and_tries_a_known_one_again() {
         page.split_once("&lt;b&gt;").is_some_and(|(above, _)| above.contains("bank: negative balance")),
         "{page}"
     );
+}
+
+#[test]
+fn a_run_is_shrunk_although_its_partitions_name_nodes_that_have_joined() {
+    let project = crate::applications::Project(TempDir::new().expect("there is a temporary directory"));
+    let test = "test raft --on sim --bug stale-local-reads --seed 1 --nodes 3 --time-limit 3s --rate 50 --plan plan.json";
+    project.write("plan.json", r#"[[1.5, "partition:isolate:n4"]]"#);
+    assert!(project.expect(254, test).err.contains("n4 is not in a cluster of 3 nodes"));
+
+    project.write("plan.json", r#"[[0.1, "members:grow"], [1.5, "partition:isolate:n4"]]"#);
+    project.expect(1, test);
+    project.expect(1, "shrink store/latest --tries 1");
 }
 
 #[test]

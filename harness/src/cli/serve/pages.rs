@@ -111,10 +111,12 @@ pub fn list(
 
 /// Returns the findings of a sweep, which may be in progress, as its own page has them.
 pub fn findings(sweep: &Path, site: &Site<'_>) -> String {
-    let (triage, link) =
+    let (mut triage, link) =
         (Triage::read(&[sweep.to_owned()]), |run: &Path| Some(run_address(&place(run, site.args), site)));
-    let found =
-        results::read(sweep).map(|results| Report::new(&results, &triage).html(&link, &triage.places));
+    let found = results::read(sweep).map(|results| {
+        triage.recognise(&results);
+        Report::new(&results, &triage).html(&link, &triage.places)
+    });
     found.unwrap_or_else(|error| markup::escaped(&error.to_string())) + "<h2>Runs</h2>"
 }
 

@@ -114,17 +114,15 @@ impl Replay<'_> {
 
 /// Names the event at which the chance rises, and a write that a power cut has found unsynced.
 fn answer(cause: &Cause, run: &RunResult) -> String {
-    let moments = run.course().map(|it| it.moments).unwrap_or_default();
-    let unsynced = moments.iter().find(|it| it.is_loss).and_then(|cut| {
-        let write = moments
-            .iter()
-            .rfind(|it| it.is_acknowledgement && it.time <= cut.time + std::time::Duration::from_millis(5))?;
-        Some(format!(
+    let course = run.course();
+    let unsynced = course.as_ref().and_then(|it| it.unsynced_write()).map(|(write, cut)| {
+        format!(
             "A write was acknowledged ({}), and a power cut then lost data that was never synced: {}.",
             write.line(),
             cut.line()
-        ))
+        )
     });
+    let moments = course.map(|it| it.moments).unwrap_or_default();
     let Some([from, to]) = cause.jump().map(|pair| pair.map(|it| it.time)) else {
         let faults = Vec::from_iter(moments.iter().filter(|it| it.evidence.is_some()).map(|it| it.line()));
         return unsynced

@@ -1,4 +1,4 @@
-//! Sorts the runs of a sweep into findings: first by the family of their symptoms, and then by the faults that shrinking has left.
+//! Sorts the runs of a sweep into findings: first by the family of their symptoms, and then by the faults and places that shrinking has left.
 
 use super::known::{Entry, Known};
 use super::results::{self, TestLine};
@@ -32,6 +32,8 @@ pub struct Shrunk {
     pub symptom: String,
     /// The groups of its faults, and the places of its holds.
     pub needs: BTreeSet<String>,
+    /// Where its fault meets the bug, if it has only one.
+    pub place: Option<String>,
     /// Its size, and what happens in it.
     pub size: String,
     pub story: Vec<String>,
@@ -86,6 +88,10 @@ impl Finding<'_> {
         self.runs[0].conclusion()
     }
 
+    fn place(&self) -> Option<&String> {
+        self.smallest.as_ref()?.0.place.as_ref()
+    }
+
     /// Returns the entry that would make it known, without a reason.
     pub fn entry(&self) -> Entry {
         let mut families = BTreeSet::new();
@@ -99,7 +105,9 @@ impl Finding<'_> {
                 .map(|it| (*it).to_owned())
                 .collect(),
             needs: self.smallest.iter().flat_map(|(_, needs)| needs.clone()).collect(),
+            place: self.place().cloned(),
             run: None,
+            recognised: Vec::new(),
         }
     }
 }
@@ -119,6 +127,19 @@ impl Triage {
             (all.known, all.places) = (known, places);
         }
         all
+    }
+
+    /// Lets each known finding with a place explain the symptoms whose smallest runs have that place.
+    pub fn recognise(&mut self, results: &[TestLine]) {
+        for shrunk in self.shrunk.iter().filter(|it| it.place.is_some()) {
+            let Some(line) = results.iter().find(|line| line.test == shrunk.test) else { continue };
+            let same = self
+                .known
+                .0
+                .iter_mut()
+                .filter(|it| it.place == shrunk.place && it.is_of(&line.subject.system));
+            same.for_each(|entry| entry.recognised.push(shrunk.symptom.clone()));
+        }
     }
 
     pub fn write(&self, sweep: &Path) -> std::io::Result<()> {
@@ -178,7 +199,7 @@ impl Triage {
         }
 
         let groups = with_consequences(groups.into_values().collect()).into_iter();
-        let mut all = Vec::from_iter(groups.flat_map(|runs| {
+        let mut all = by_places(groups.flat_map(|runs| {
             self.by_needs(runs.into_iter().map(|(place, symptoms)| (lines[place], symptoms)).collect())
         }));
         all.sort_by_key(|it| (it.conclusion() != Conclusion::Invalid, Reverse(it.runs.len())));
@@ -221,6 +242,24 @@ impl Triage {
         }
         findings
     }
+}
+
+/// Joins the findings of a system whose smallest runs have the same place. Each workload has its own names for a lost write.
+fn by_places<'r>(findings: impl Iterator<Item = Finding<'r>>) -> Vec<Finding<'r>> {
+    let (mut all, mut placed) = (Vec::<Finding<'r>>::new(), BTreeMap::new());
+    for finding in findings {
+        let key = finding.place().map(|place| (finding.runs[0].subject.name(), place.clone()));
+        let at = key.map_or(all.len(), |key| *placed.entry(key).or_insert(all.len()));
+        let Some(first) = all.get_mut(at) else {
+            all.push(finding);
+            continue;
+        };
+
+        let tests = BTreeSet::from_iter(first.runs.iter().map(|it| &it.test));
+        first.runs.extend(finding.runs.into_iter().filter(|it| !tests.contains(&it.test)));
+        first.symptoms.extend(finding.symptoms);
+    }
+    all
 }
 
 /// Returns whether two smallest runs need something in common, or one needs nothing. Holds at different places are different races.
@@ -284,6 +323,32 @@ mod tests {
     fn workloads_and_consequences_do_not_split_a_finding_but_panics_do() {
         let runs = ["set: lost element;replicas", "queue: lost value;deaths: exit: a", "deaths: exit: b"];
         assert_eq!(seeds(&runs.map(|it| (it, "kill", None))), [vec![1, 2], vec![2], vec![3]]);
+    }
+
+    #[test]
+    fn symptoms_with_one_place_are_one_finding_which_is_known_by_any_of_them() {
+        let runs = [
+            (1, "a", Some("wal")),
+            (2, "b", Some("wal")),
+            (3, "c", Some("index")),
+            (4, "d", None),
+            (5, "e", None),
+        ];
+        let lines = runs.map(|(seed, symptom, _)| TestLine::showing(seed, symptom, "crash"));
+        let shrunk = runs.iter().zip(&lines).map(|((_, symptom, place), line)| Shrunk {
+            test: line.test.clone(),
+            symptom: (*symptom).to_owned(),
+            place: place.map(str::to_owned),
+            ..Shrunk::default()
+        });
+        let mut triage = Triage { shrunk: shrunk.collect(), ..Triage::default() };
+        let new =
+            |triage: &Triage| Vec::from_iter(triage.findings(&lines).iter().map(|it| it.symptoms.concat()));
+        assert_eq!(new(&triage), ["ab", "c", "d", "e"]);
+
+        triage.known = Known([0, 3].map(|run| triage.findings(&lines[run..=run])[0].entry()).into());
+        triage.recognise(&lines);
+        assert_eq!(new(&triage), ["c", "e"]);
     }
 
     #[test]

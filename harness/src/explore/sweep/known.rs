@@ -21,8 +21,13 @@ pub struct Entry {
     pub symptoms: Vec<String>,
     /// The faults that a run must have had. It is never optional, so that a lost line cannot widen an entry.
     pub needs: Vec<String>,
+    /// Where the only fault of its smallest run meets the bug.
+    pub place: Option<String>,
     /// A `bug.tribunal` that shows it.
     pub run: Option<PathBuf>,
+    /// The further symptoms whose smallest runs have had its place in this sweep.
+    #[serde(skip)]
+    pub recognised: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -107,7 +112,12 @@ impl Entry {
     }
 
     pub fn has(&self, symptom: &str) -> bool {
-        self.symptoms.iter().any(|own| family(own) == family(symptom) || matches_pattern(own, symptom))
+        self.lists(symptom)
+            || self.symptoms.iter().chain(&self.recognised).any(|own| family(own) == family(symptom))
+    }
+
+    pub fn lists(&self, symptom: &str) -> bool {
+        self.symptoms.iter().any(|own| own == symptom || matches_pattern(own, symptom))
     }
 
     pub fn explains(&self, line: &TestLine, symptom: &str) -> bool {

@@ -78,8 +78,8 @@ pub struct Outcome {
     pub left: usize,
     /// The error that ended the sweep.
     pub failure: Option<HarnessError>,
-    /// That of the worst test, without the `failure`; at best unknown if a signal ended the sweep before its last test.
-    pub conclusion: Conclusion,
+    /// The best conclusion that it can have: unknown if a signal ended the sweep before its last test.
+    pub best: Conclusion,
 }
 
 /// What the threads of a sweep share.
@@ -278,12 +278,7 @@ impl Sweep {
         // Limits such as the time budget leave out tests on purpose, a signal does not.
         let is_cut_short = stop.load(Ordering::Relaxed) && !left.is_empty();
         let best = if is_cut_short { Conclusion::Unknown } else { Conclusion::Valid };
-        Ok(Outcome {
-            conclusion: results::conclusion(&results, &self.known).max(best),
-            results,
-            left: left.len(),
-            failure,
-        })
+        Ok(Outcome { best, results, left: left.len(), failure })
     }
 
     /// Runs tests until none is left.

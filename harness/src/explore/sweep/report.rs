@@ -3,12 +3,13 @@
 use super::findings::{Finding, State, Triage};
 use super::known;
 use super::results::{self, TestLine};
+use crate::check::signs::{HOLD_AT, group_of};
 use crate::explore::Conclusion;
 use crate::report::count::counted;
 use crate::report::markup;
 use crate::store::portable;
 use minijinja::{Value, context};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::Path;
 
@@ -41,13 +42,27 @@ impl<'r> Report<'r> {
         self.findings.iter().filter(|it| it.conclusion() == Conclusion::Invalid)
     }
 
+    /// Returns the state of a known finding in words. They name what it has excused beyond its own symptoms, which may be another bug.
+    fn words(&self, entry: &known::Entry, state: &State) -> (&'static str, String) {
+        let invalid = self.results.iter().filter(|line| line.verdict == "invalid");
+        let excused = invalid.flat_map(|line| line.symptoms().filter(move |it| entry.explains(line, it)));
+        let related = Vec::from_iter(BTreeSet::from_iter(excused.filter(|it| !entry.lists(it))));
+
+        let (name, evidence) = state.words();
+        (
+            name,
+            if related.is_empty() { evidence } else { format!("{evidence}; also as {}", related.join(", ")) },
+        )
+    }
+
     pub fn text(&self) -> String {
         let mut text = self.counts() + "\n";
         for (system, message) in results::never_held(self.results) {
             let _ = writeln!(text, "incomplete: the assertion {message:?} of {system} has held in no run");
         }
         for (entry, state) in &self.known {
-            let _ = writeln!(text, "known:      {}: {}, {}", entry.reason, state.words().0, state.words().1);
+            let (name, evidence) = self.words(entry, state);
+            let _ = writeln!(text, "known:      {}: {name}, {evidence}", entry.reason);
         }
         if !self.known.is_empty() {
             let _ =
@@ -129,7 +144,7 @@ impl<'r> Report<'r> {
         context! {
         counts => self.counts(), new => first(new), undecided => first(undecided), file => known::FILE,
         more => new.len().saturating_sub(MAX_FINDINGS) + undecided.len().saturating_sub(MAX_FINDINGS),
-        known => Vec::from_iter(self.known.iter().map(|(entry, state)| (entry, state.words()))),
+        known => Vec::from_iter(self.known.iter().map(|(entry, state)| (entry, self.words(entry, state)))),
         rules => Vec::from_iter(rules), assertions => Vec::from_iter(assertions), reached => results::reached(self.results),
         }
     }
@@ -150,7 +165,14 @@ fn entry(finding: &Finding<'_>) -> String {
         Some((it, _)) => {
             format!("# run = \"NAME.tribunal\"  # a copy of {:?}\n", it.run.join(portable::FILE))
         }
-        None => "# It was not shrunk, so this excuses its symptoms under any faults.\n".to_owned(),
+        None => {
+            let mut common = BTreeSet::from_iter(finding.runs[0].signs.faults.iter().map(|it| group_of(it)));
+            common.retain(|it| !it.starts_with(HOLD_AT) && finding.runs.iter().all(|run| run.signs.had(it)));
+            format!(
+                "# It was not shrunk, so this excuses its symptoms under any faults. It may need some of {:?}.\n",
+                Vec::from_iter(common)
+            )
+        }
     };
     finding.entry().text() + &remark
 }

@@ -111,6 +111,7 @@ impl Sweep {
             return None;
         }
 
+        let has_one_fault = search.best.size().1 == 1;
         let (size, mut result) = (search.best.to_string(), search.finish(&mut Silent).ok()?);
         result.write().ok()?;
         Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
@@ -124,9 +125,28 @@ impl Sweep {
             .map(|it| signs::group_of(it).to_owned())
             .filter(|need| is_telling && line.signs.had(need))
             .collect();
-        let story = result.course().iter().flat_map(Course::lines).collect();
-        Some(Shrunk { test: line.test.clone(), symptom, needs, size, story, run: result.run_directory.path })
+        let course = result.course();
+        let place = place_of(&left, course.as_ref()).filter(|_| is_telling && has_one_fault);
+        let story = course.iter().flat_map(Course::lines).collect();
+        Some(Shrunk {
+            test: line.test.clone(),
+            symptom,
+            needs,
+            place,
+            size,
+            story,
+            run: result.run_directory.path,
+        })
     }
+}
+
+/// Returns where the only fault of a run has met its bug: the place of a hold, or the files that have lost an acknowledged write.
+fn place_of(left: &Signs, course: Option<&Course>) -> Option<String> {
+    left.faults.iter().find(|it| it.starts_with(signs::HOLD_AT)).cloned().or_else(|| {
+        let (_, cut) = course?.unsynced_write()?;
+        let (_, files) = cut.evidence.as_ref()?.split_once("data lost in ")?;
+        Some(format!("unsynced@{}", signs::masked(files.split_once([',', ')'])?.0, &[])))
+    })
 }
 
 /// Returns the first untried test of a new finding among these combinations, with its symptom, unless the finding has a smallest run.
