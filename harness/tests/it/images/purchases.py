@@ -14,7 +14,9 @@ ADDRESS = os.environ["TRIBUNAL_HOST_FRONT"] if sys.argv[1:] else "localhost:8080
 def insist(path):
     for _ in range(500):
         try:
-            return urlopen(f"http://{ADDRESS}/{path}", b"", 3).read()
+            # Python takes a response that is cut within its headers for an empty one.
+            if body := urlopen(f"http://{ADDRESS}/{path}", b"", 3).read():
+                return body
         except (OSError, HTTPException):
             time.sleep(0.5)
     raise SystemExit(126)
