@@ -26,6 +26,9 @@ pub const GROUPS_OF_FAULTS: [(&str, &[&str]); 2] =
     [("outage", &["partition", "packets", "pause", "connection"]), ("restart", &["kill", "crash", "pod"])];
 /// What precedes the place of a hold among faults.
 pub const HOLD_AT: &str = "hold@";
+/// What the first line of an explanation has if a suite has failed, and if a check has printed something.
+const OF_SUITE: &str = "The command ran from";
+const OF_OUTPUT: &str = " check printed";
 const MAX_SYMPTOMS: usize = 100;
 const LONGEST_TEXT: usize = 300;
 
@@ -79,6 +82,13 @@ impl Signs {
         signs
     }
 
+    /// Returns whether a command of the user has found this symptom, and not a checker of the history.
+    pub fn is_of_command(&self, symptom: &str) -> bool {
+        self.symptoms
+            .get(symptom)
+            .is_some_and(|story| story.starts_with(OF_SUITE) || story.contains(OF_OUTPUT))
+    }
+
     /// Returns whether the run had this fault, or one of this group.
     pub fn had(&self, need: &str) -> bool {
         self.faults.iter().any(|fault| fault == need || group_of(fault) == need)
@@ -120,7 +130,7 @@ pub fn symptoms(checker: &str, Anomaly { name, story, .. }: &Anomaly) -> Vec<Str
         messages.extend(
             message.split(" It had a power cut").next().map(|it| masked(it.trim_end_matches('.'), &[])),
         );
-    } else if story.starts_with("The command ran from") {
+    } else if story.starts_with(OF_SUITE) {
         messages.extend(
             FAILED_TEST
                 .captures_iter(story)
@@ -134,7 +144,7 @@ pub fn symptoms(checker: &str, Anomaly { name, story, .. }: &Anomaly) -> Vec<Str
     {
         const LINES_BEFORE: usize = 2;
         messages.extend(story.lines().nth(number.min(LINES_BEFORE + 1)).map(|line| masked(line, &[])));
-    } else if story.lines().next().is_some_and(|it| it.contains(" check printed")) {
+    } else if story.lines().next().is_some_and(|it| it.contains(OF_OUTPUT)) {
         messages.extend(story.lines().nth(1).and_then(sentence));
     }
     if messages.is_empty() {

@@ -98,6 +98,8 @@ pub struct Limits {
 struct TargetAnomaly {
     checker: String,
     name: String,
+    /// Its symptom, if that must stay too. One check can find several bugs.
+    symptom: Option<String>,
 }
 
 /// The search for the smallest run with an anomaly.
@@ -167,12 +169,17 @@ impl Search {
 
         let only_check = file.application.checks.iter().find(|name| **name == report.checker).cloned();
 
+        // The last line of a node that exits may be any.
+        let is_its =
+            |it: &String| !signs::is_exit(it) && signs::symptoms(&report.checker, anomaly).contains(it);
+        let symptom = limits.symptom.clone().filter(is_its);
+
         let test = test.checking_only(only_check);
         let runs_programs = file.workload.starts_with(workloads::maelstrom::PREFIX);
         let mut search = Search {
             recorded_parts: Vec::new(),
             struck,
-            wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone() },
+            wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone(), symptom },
             best: Candidate::default(),
             is_rule: file.application.checks.contains(&report.checker),
             seeks_kinds: limits.symptom.is_some(),
@@ -551,8 +558,11 @@ impl TargetAnomaly {
     /// Finds the anomaly in the reports on a history with this number of clients.
     fn find(&self, reports: &[Report], history: &History, clients: u32) -> Option<FoundAnomaly> {
         let of_checker = reports.iter().filter(|report| report.checker == self.checker);
-        let anomaly =
-            of_checker.flat_map(|report| &report.anomalies).find(|anomaly| anomaly.name == self.name)?;
+        let has_symptom =
+            |anomaly| self.symptom.iter().all(|it| signs::symptoms(&self.checker, anomaly).contains(it));
+        let anomaly = of_checker
+            .flat_map(|report| &report.anomalies)
+            .find(|anomaly| anomaly.name == self.name && has_symptom(anomaly))?;
         Some(FoundAnomaly::new(anomaly, history, clients))
     }
 }

@@ -198,7 +198,7 @@ impl Triage {
             }
         }
 
-        let groups = with_consequences(groups.into_values().collect()).into_iter();
+        let groups = with_consequences(groups.into_values().collect(), &lines).into_iter();
         let mut all = by_places(groups.flat_map(|runs| {
             self.by_needs(runs.into_iter().map(|(place, symptoms)| (lines[place], symptoms)).collect())
         }));
@@ -272,7 +272,10 @@ fn overlap(one: &BTreeSet<String>, other: &BTreeSet<String>) -> bool {
 }
 
 /// Adds each family that never shows without another one to that, unless it is an exit.
-fn with_consequences(mut families: Vec<BTreeMap<usize, Vec<&str>>>) -> Vec<BTreeMap<usize, Vec<&str>>> {
+fn with_consequences<'r>(
+    mut families: Vec<BTreeMap<usize, Vec<&'r str>>>,
+    lines: &[&TestLine],
+) -> Vec<BTreeMap<usize, Vec<&'r str>>> {
     let is_of_exit =
         |runs: &BTreeMap<usize, Vec<&str>>| runs.values().next().is_some_and(|it| is_exit(it[0]));
     families.sort_by_key(|runs| (Reverse(runs.len()), !is_of_exit(runs)));
@@ -282,8 +285,13 @@ fn with_consequences(mut families: Vec<BTreeMap<usize, Vec<&str>>>) -> Vec<BTree
     for runs in families {
         let mut beside =
             runs.keys().next().and_then(|first| of_run.get(first)).into_iter().flatten().copied();
-        match beside.find(|other| !is_of_exit(&runs) && runs.keys().all(|run| kept[*other].contains_key(run)))
-        {
+        // A command that fails in each run of its scenario would absorb all rarer bugs.
+        let covers = |other: &BTreeMap<usize, Vec<&str>>, run: &usize| {
+            other
+                .get(run)
+                .is_some_and(|it| other.len() == runs.len() || !lines[*run].signs.is_of_command(it[0]))
+        };
+        match beside.find(|other| !is_of_exit(&runs) && runs.keys().all(|run| covers(&kept[*other], run))) {
             Some(other) => runs
                 .into_iter()
                 .for_each(|(run, symptoms)| kept[other].entry(run).or_default().extend(symptoms)),
@@ -323,6 +331,20 @@ mod tests {
     fn workloads_and_consequences_do_not_split_a_finding_but_panics_do() {
         let runs = ["set: lost element;replicas", "queue: lost value;deaths: exit: a", "deaths: exit: b"];
         assert_eq!(seeds(&runs.map(|it| (it, "kill", None))), [vec![1, 2], vec![2], vec![3]]);
+    }
+
+    #[test]
+    fn a_check_that_always_fails_does_not_absorb_a_rarer_symptom() {
+        let mut lines = [
+            TestLine::showing(1, "watch", "kill"),
+            TestLine::showing(2, "watch;queue: duplicate value", "kill"),
+        ];
+        assert_eq!(Triage::default().findings(&lines).len(), 1);
+
+        for line in &mut lines {
+            line.signs.symptoms.insert("watch".to_owned(), "At 1s the check printed: a gap".to_owned());
+        }
+        assert_eq!(Triage::default().findings(&lines).len(), 2);
     }
 
     #[test]
