@@ -44,7 +44,7 @@ fn warn_without_effect(args: &BenchArgs, peer: Option<&Path>) {
         (args.quick && protocols, "--quick"),
         (args.large && !checkers, "--large"),
         (peer.is_some() && !checkers, "--peer"),
-        (corpus != std::env::var_os(CORPUS_VARIABLE) && !checkers, "--corpus"),
+        (corpus != std::env::var_os(CORPUS_VARIABLE) && !checkers, "--histories"),
     ] {
         if ignored {
             terminal::warn(&format!("{flag} has no effect on these benchmarks"));
@@ -92,7 +92,7 @@ fn of_checkers(selection: &Selection, args: &BenchArgs, peer: Option<&Path>) -> 
         |row, measured| {
             let Some((measured, peer)) = measured else {
                 terminal::warn(&format!(
-                    "{}: not measured, the corpus was not found (see --corpus)",
+                    "{}: not measured, its histories were not found (see --histories)",
                     row.name
                 ));
                 return Exit::Valid;

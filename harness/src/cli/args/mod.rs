@@ -102,7 +102,7 @@ fn format(name: &str) -> Result<FileFormat, String> {
     }
 }
 
-/// The environment variable for `--corpus`.
+/// The environment variable for `--histories`.
 pub const CORPUS_VARIABLE: &str = "TRIBUNAL_CORPUS";
 
 /// Returns the parser for the value of `--store`. An empty `TRIBUNAL_STORE`, as CI files set it, counts as unset.
@@ -143,7 +143,7 @@ pub struct BenchArgs {
     #[arg(long)]
     pub json: bool,
     /// Directory of recorded histories with their MANIFEST.tsv [default: shared/corpus in or above the current directory]
-    #[arg(long, value_name = "DIR", env = CORPUS_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from))]
+    #[arg(long = "histories", alias = "corpus", value_name = "DIR", env = CORPUS_VARIABLE, value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub corpus: Option<PathBuf>,
     /// Run this benchmark in this process (started by `bench` for each one)
     #[arg(long, hide = true, requires = "file")]
