@@ -111,6 +111,9 @@ impl Sweep {
             return None;
         }
 
+        // A search that runs out of time leaves needless faults. The message of a command then says more than they do.
+        let rests_on_message = signs::is_exit(&symptom)
+            || search.is_over() && line.signs.is_of_command(&symptom) && symptom.contains(": ");
         let has_one_fault = search.best.size().1 == 1;
         let (size, mut result) = (search.best.to_string(), search.finish(&mut Silent).ok()?);
         result.write().ok()?;
@@ -118,7 +121,7 @@ impl Sweep {
 
         // With another message, it may be another bug.
         let left = Signs::of(&result.analysis.reports, &result.history);
-        let is_telling = left.symptoms.contains_key(&symptom) && !signs::is_exit(&symptom);
+        let is_telling = left.symptoms.contains_key(&symptom) && !rests_on_message;
         let needs = left
             .faults
             .iter()
