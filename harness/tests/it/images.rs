@@ -166,7 +166,7 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
         ("race", "receipts=equal"),
     ] {
         services.shell(&format!("echo BUG={bug} >>.env"));
-        project.expect(1, &format!("search --compose shop.yaml --store {bug} --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
+        project.expect(1, &format!("search --compose shop.yaml --store {bug} --time-budget 30m --fail-fast --no-shrink -- /usr/bin/python3 purchases.py"));
         services.shell(&format!("grep -r --include verdict.json {symptom} {bug}"));
     }
 

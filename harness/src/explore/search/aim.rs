@@ -21,6 +21,8 @@ const MAX_BYTES: usize = 64 << 10;
 const SLOTS_OF_RARE: u64 = 4;
 /// The largest number of strikes that share a time, because each is unlikely to hit.
 const PER_SLOT: usize = 5;
+/// A role with no more usual places in its own code gets a hold at each of them in every run with strikes.
+const PLACES_OF_SMALL_ROLE: usize = 100;
 
 /// A run of a search.
 #[derive(Debug, Clone)]
@@ -72,6 +74,14 @@ impl Aim {
 
         let is_stopped = promise.allows(Action::StopDuringHold) || holds.own_pairs() == 0;
         let (of_faults, of_holds) = *rng.pick(if is_stopped { &MIXES[..] } else { &ONLY_HOLDS })?;
+
+        // A small service would wait for the thousands of functions of its database, and a hold meets another thread only now and then.
+        let end = (promise.milliseconds * 9 / 10).max(begin);
+        for pair in holds.take_of_small_roles(PLACES_OF_SMALL_ROLE) {
+            let from = rng.between(begin, end);
+            self.add(pair, promise.strike((pair.name, pair.action), from, rng));
+        }
+
         if of_faults <= 12 {
             self.strikes.extend(promise.outages(begin, rng).iter().map(Strike::to_string));
         }

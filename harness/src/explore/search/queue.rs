@@ -103,6 +103,21 @@ impl<'l> Queue<'l> {
         self.0.iter().filter(|(class, _)| class.is_own).flat_map(|(_, it)| it.values()).map(Vec::len).sum()
     }
 
+    /// Takes the pairs in the own code of each role that has at most so many, without the rare ones.
+    pub fn take_of_small_roles(&mut self, most: usize) -> Vec<Pair<'l>> {
+        let is_usual = |it: &Class<'_>| {
+            it.is_own && it.sort == Sort::Code && it.frequency != Frequency::Rare && it.role.is_some()
+        };
+        let mut of_roles = BTreeMap::<_, Vec<Pair<'l>>>::new();
+        for (class, ranks) in self.0.iter().filter(|(class, _)| is_usual(class)) {
+            of_roles.entry(class.role).or_default().extend(ranks.values().flatten());
+        }
+
+        of_roles.retain(|_, pairs| pairs.len() <= most);
+        self.0.retain(|class, _| !is_usual(class) || !of_roles.contains_key(&class.role));
+        of_roles.into_values().flatten().collect()
+    }
+
     /// Draws the class of the next strike. A class that has completed more rounds than others gets a lower share.
     pub fn draw_class(&self, only: Option<Frequency>, rng: &mut Rng) -> Option<Class<'l>> {
         let rounds = |ranks: &Ranks<'_>| ranks.keys().next().map_or(0, |rank| rank.0);

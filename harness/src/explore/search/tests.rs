@@ -98,6 +98,27 @@ fn each_pair_gets_its_turn_also_at_a_place_that_only_one_seed_reaches() {
 }
 
 #[test]
+fn a_small_service_is_held_at_all_its_functions_in_each_run() {
+    let is_always_covered = |functions| {
+        let mut guide = Guide::new(Ledger::of(&[]));
+        let first = guide.aim("db", 2, &|_| None);
+        guide.learn(("db", "db"), &first, Some(Program { functions, build: 1 }.run(&first)), false, 1.0);
+        let with_role = |_| {
+            let mut promise = promise("kill", 1);
+            promise.roles = Roles::new([("api".to_owned(), 1)]);
+            Some(promise)
+        };
+
+        (3..20).filter(|seed| !is_blind(*seed)).all(|seed| {
+            let pairs = guide.aim("db", seed, &with_role).pairs;
+            pairs.iter().filter(|it| it.2 == Action::Hold && it.1.contains("own")).count()
+                == functions as usize
+        })
+    };
+    assert_eq!([100, 101].map(is_always_covered), [true, false]);
+}
+
+#[test]
 fn what_runs_only_after_an_early_fault_is_not_steady() {
     let is_steady = |first_fault| {
         let mut guide = Guide::new(Ledger::default());
