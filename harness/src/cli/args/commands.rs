@@ -146,7 +146,7 @@ pub enum Command {
     },
     /// Show all runs as web pages, also those in progress
     Serve(ServeArgs),
-    /// Remove what killed runs left behind: mounts, containers, networks, images and files on hosts
+    /// Remove what killed runs left behind: mounts, containers, networks, images and files on hosts.
     ///
     /// It also removes their volumes and their objects in Kubernetes, runs the repairs of their faults, and deletes the saved virtual
     /// machines and unpacked images in your cache.
