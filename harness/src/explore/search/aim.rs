@@ -75,13 +75,7 @@ impl Aim {
         let is_stopped = promise.allows(Action::StopDuringHold) || holds.own_pairs() == 0;
         let (of_faults, of_holds) = *rng.pick(if is_stopped { &MIXES[..] } else { &ONLY_HOLDS })?;
 
-        // A small service would wait for the thousands of functions of its database, and a hold meets another thread only now and then.
-        let end = (promise.milliseconds * 9 / 10).max(begin);
-        for pair in holds.take_of_small_roles(PLACES_OF_SMALL_ROLE) {
-            let from = rng.between(begin, end);
-            self.add(pair, promise.strike((pair.name, pair.action), from, rng));
-        }
-
+        self.hold_small_roles(&mut holds, &promise, begin, rng);
         if of_faults <= 12 {
             self.strikes.extend(promise.outages(begin, rng).iter().map(Strike::to_string));
         }
@@ -97,6 +91,24 @@ impl Aim {
             }
         }
         Some(())
+    }
+
+    /// Holds small roles at each of their places. They would wait for the thousands of functions of their database, and a hold
+    /// meets another thread only now and then.
+    fn hold_small_roles(&mut self, holds: &mut Queue<'_>, promise: &Promise, begin: u64, rng: &mut Rng) {
+        let end = (promise.milliseconds * 9 / 10).max(begin);
+        let mut all =
+            Vec::from_iter(holds.take_of_small_roles(PLACES_OF_SMALL_ROLE).into_iter().filter_map(|pair| {
+                let strike = promise.strike((pair.name, pair.action), rng.between(begin, end), rng)?;
+                Some((strike.to_string().len(), pair, strike))
+            }));
+
+        // Half of the room stays for faults, however many such roles there are.
+        let mut size: usize = all.iter().map(|it| it.0).sum();
+        while size > self.room() / 2 {
+            size -= all.swap_remove(rng.below(all.len() as u64) as usize).0;
+        }
+        all.into_iter().for_each(|(_, pair, strike)| self.add(pair, Some(strike)));
     }
 
     /// Repeats the witness of a pair up to its place, and strikes there. Returns the millisecond from which other strikes may come.
@@ -165,10 +177,14 @@ impl Aim {
         Some(())
     }
 
+    /// Returns how many bytes further strikes may have.
+    fn room(&self) -> usize {
+        MAX_BYTES.saturating_sub(self.strikes.iter().map(String::len).sum())
+    }
+
     fn add(&mut self, Pair { name, action, .. }: Pair<'_>, strike: Option<Strike>) {
-        let room = MAX_BYTES.saturating_sub(self.strikes.iter().map(String::len).sum());
         let is_new = self.pairs.iter().all(|(_, place, it)| *it != action || place != name);
-        let text = strike.map(|strike| strike.to_string()).filter(|text| is_new && text.len() <= room);
+        let text = strike.map(|strike| strike.to_string()).filter(|text| is_new && text.len() <= self.room());
         self.pairs.extend(text.clone().map(|text| (text, name.to_owned(), action)));
         self.strikes.extend(text);
     }

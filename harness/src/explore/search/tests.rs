@@ -119,6 +119,29 @@ fn a_small_service_is_held_at_all_its_functions_in_each_run() {
 }
 
 #[test]
+fn the_holds_of_many_small_services_leave_room_for_faults() {
+    let mut survey = Survey::default();
+    survey.places.extend((0..900).map(|number| {
+        (format!("function:f{number:0100}"), Visit { is_own: true, first: Some((5, number % 10 + 1)) })
+    }));
+    let mut guide = Guide::new(Ledger::of(&[]));
+    let first = guide.aim("db", 2, &|_| None);
+    let explored = Explored { hits: Default::default(), survey, first_fault: None };
+    guide.learn(("db", "db"), &first, Some(explored), false, 1.0);
+    let with_roles = |_| {
+        let mut promise = promise("kill", 10);
+        promise.roles = Roles::new(('a'..='j').map(|name| (name.to_string(), 1)));
+        Some(promise)
+    };
+
+    for seed in (3..10).filter(|seed| !is_blind(*seed)) {
+        let pairs = guide.aim("db", seed, &with_roles).pairs;
+        let holds = pairs.iter().filter(|it| it.2 == Action::Hold).count();
+        assert!(holds > 100 && pairs.len() > holds, "{holds} of {}", pairs.len());
+    }
+}
+
+#[test]
 fn what_runs_only_after_an_early_fault_is_not_steady() {
     let is_steady = |first_fault| {
         let mut guide = Guide::new(Ledger::default());
