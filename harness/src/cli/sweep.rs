@@ -159,10 +159,8 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     if options.shrinks && failure.is_none() {
         unfinished = sweep.shrink(&results, &mut triage, open, &stop, &progress);
     }
-    // A sweep that has stopped at a run must not pass without its other tests.
-    if !options.limits.fail_fast {
-        triage.recognise(&results);
-    }
+    triage.has_stopped = sweep.stops_at_anomalies(options.limits);
+    triage.recognise(&results);
     sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
@@ -198,7 +196,7 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
 pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
     terminal::start_logging();
     let (merged, known) =
-        match Merged::of(&args.sweeps).and_then(|it| Ok((it, Known::read(known.file.as_deref())?))) {
+        match Known::read(known.file.as_deref()).and_then(|it| Ok((Merged::of(&args.sweeps, &it)?, it))) {
             Ok(merged) => merged,
             Err(error) => return terminal::fail(&error, Exit::Usage),
         };

@@ -23,6 +23,8 @@ pub struct Triage {
     pub retried: Vec<(Entry, State)>,
     /// What a search has reached, as text.
     pub places: String,
+    /// Whether an anomaly may have kept tests from running. The sweep must then not pass without them.
+    pub has_stopped: bool,
 }
 
 /// The smallest run with a symptom of one test.
@@ -119,11 +121,12 @@ impl Triage {
         for sweep in sweeps {
             let stored =
                 files::optional(files::read(sweep, FILE)).and_then(|it| serde_json::from_slice(&it).ok());
-            let Triage { known, shrunk, retried, places } = stored.unwrap_or_default();
+            let Triage { known, shrunk, retried, places, has_stopped } = stored.unwrap_or_default();
             all.shrunk.extend(
                 shrunk.into_iter().map(|it| Shrunk { run: results::found_in(sweep, it.run, 3), ..it }),
             );
             all.retried.extend(retried);
+            all.has_stopped |= has_stopped;
             (all.known, all.places) = (known, places);
         }
         all
@@ -131,7 +134,7 @@ impl Triage {
 
     /// Lets each known finding with a place explain the symptoms whose smallest runs have that place.
     pub fn recognise(&mut self, results: &[TestLine]) {
-        for shrunk in self.shrunk.iter().filter(|it| it.place.is_some()) {
+        for shrunk in self.shrunk.iter().filter(|it| it.place.is_some() && !self.has_stopped) {
             let Some(line) = results.iter().find(|line| line.test == shrunk.test) else { continue };
             let same = self
                 .known
@@ -369,8 +372,11 @@ mod tests {
         assert_eq!(new(&triage), ["ab", "c", "d", "e"]);
 
         triage.known = Known([0, 3].map(|run| triage.findings(&lines[run..=run])[0].entry()).into());
-        triage.recognise(&lines);
-        assert_eq!(new(&triage), ["c", "e"]);
+        for (has_stopped, expected) in [(true, "bce"), (false, "ce")] {
+            triage.has_stopped = has_stopped;
+            triage.recognise(&lines);
+            assert_eq!(new(&triage).concat(), expected);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Combines the results of the shards of a sweep: the parts of its tests that ran on different machines.
 
 use super::directory;
+use super::known::Known;
 use super::plan::SweepPlan;
 use super::results::{self, TestLine};
 use crate::explore::Conclusion;
@@ -25,7 +26,7 @@ impl Merged {
     ///
     /// # Errors
     /// If one cannot be read, or they are not parts of the same sweep.
-    pub fn of(sweeps: &[PathBuf]) -> Result<Merged, HarnessError> {
+    pub fn of(sweeps: &[PathBuf], known: &Known) -> Result<Merged, HarnessError> {
         let whole = whole_plan(sweeps)?;
         let wanted: BTreeSet<Vec<String>> = whole.tests()?.into_iter().collect();
         let all = sweeps.iter().map(|sweep| results::read(sweep)).collect::<Result<Vec<_>, _>>()?;
@@ -47,7 +48,7 @@ impl Merged {
         // A search has more tests than it can run, so only a part without any result is missing.
         let missing = match whole.search {
             Some(_) => count_missing_parts(sweeps)?,
-            None => count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX)),
+            None => count_missing(&wanted, &results, whole.max_anomalies.unwrap_or(u32::MAX), known),
         };
         Ok(Merged {
             results: results.into_values().collect(),
@@ -58,7 +59,7 @@ impl Merged {
     }
 
     /// Returns the conclusion of the worst test. One without a result counts as unknown.
-    pub fn conclusion(&self, known: &super::known::Known) -> Conclusion {
+    pub fn conclusion(&self, known: &Known) -> Conclusion {
         let best = if self.missing > 0 { Conclusion::Unknown } else { Conclusion::Valid };
         results::conclusion(&self.results, known).max(best)
     }
@@ -96,9 +97,10 @@ fn count_missing(
     wanted: &BTreeSet<Vec<String>>,
     results: &BTreeMap<Vec<String>, TestLine>,
     max_anomalies: u32,
+    known: &Known,
 ) -> usize {
     let mut anomalies: BTreeMap<&[String], u32> = BTreeMap::new();
-    for line in results.values().filter(|line| line.verdict == "invalid") {
+    for line in results.values().filter(|line| line.verdict == "invalid" && !known.excuses(line)) {
         *anomalies.entry(results::combination(&line.test)).or_default() += 1;
     }
 
@@ -112,8 +114,18 @@ fn count_missing(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::explore::sweep::findings::Triage;
     use crate::explore::sweep::results::ResultsFile;
     use crate::explore::sweep::tests::plan;
+
+    #[test]
+    fn a_known_anomaly_does_not_explain_why_a_test_is_missing() {
+        let lines = [1, 2].map(|seed| TestLine::showing(seed, "a", "kill"));
+        let wanted = BTreeSet::from_iter(lines.iter().map(|it| it.test.clone()));
+        let results = BTreeMap::from([(lines[0].test.clone(), lines[0].clone())]);
+        let known = Known(vec![Triage::default().findings(&lines)[0].entry()]);
+        assert_eq!([Known::default(), known].map(|it| count_missing(&wanted, &results, 1, &it)), [0, 1]);
+    }
 
     #[test]
     fn the_worst_verdict_of_a_test_counts_and_an_error_only_without_a_verdict() {
@@ -133,7 +145,7 @@ mod tests {
             (&["error", "error"], Conclusion::Error),
         ] {
             let sweeps: Vec<PathBuf> = verdicts.iter().map(|verdict| sweep_with(verdict)).collect();
-            let Merged { results, missing, .. } = Merged::of(&sweeps).unwrap();
+            let Merged { results, missing, .. } = Merged::of(&sweeps, &Known::default()).unwrap();
             assert_eq!(
                 (results.len(), missing, results::conclusion(&results, &Default::default())),
                 (1, 3, conclusion),

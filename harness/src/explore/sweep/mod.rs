@@ -189,6 +189,11 @@ impl Sweep {
         self.left.len()
     }
 
+    /// Returns whether a new anomaly can keep further tests from running.
+    pub fn stops_at_anomalies(&self, limits: Limits) -> bool {
+        limits.fail_fast || self.max_anomalies < u32::MAX
+    }
+
     /// Returns where the tests run, if the name of their target does not say that.
     pub fn places(&self) -> BTreeSet<String> {
         self.specs.values().flatten().filter_map(|spec| spec.on.backend().place()).collect()
@@ -441,7 +446,8 @@ mod tests {
         assert_eq!(left(), [1, 2, 3]);
         add(1, "unknown");
         assert_eq!(left(), [2, 3]);
-        let Merged { results, missing, .. } = Merged::of(std::slice::from_ref(&directory)).unwrap();
+        let Merged { results, missing, .. } =
+            Merged::of(std::slice::from_ref(&directory), &Known::default()).unwrap();
         assert_eq!(
             (results.len(), missing, results::conclusion(&results, &Known::default())),
             (2, 2, Conclusion::Unknown)
