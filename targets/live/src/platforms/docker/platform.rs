@@ -216,9 +216,7 @@ impl ContainerHosts {
         let Some(ContainerizedSystem { image: Some(image), directory, .. }) = &self.system else {
             return Ok(vec![self.resources.name()]);
         };
-        let mount = |from: &Path, to: &str| {
-            ["--mount".to_owned(), format!("type=bind,source={},target={to},readonly", from.display())]
-        };
+        let mount = |from: &Path, to: &str| ["--mount".to_owned(), bind(from.display(), to) + ",readonly"];
         let mut args = mount(&std::path::absolute(&self.program)?, PROGRAM).to_vec();
         let directory = directory.as_deref().map(|from| mount(from, &from.display().to_string()));
         args.extend(directory.into_iter().flatten());
@@ -264,7 +262,7 @@ impl Hosts for ContainerHosts {
         add("ip", self.address(config.node).to_string());
         add("user", owner);
         add("workdir", directory.to_string());
-        add("mount", format!("type=bind,source={directory},target={directory}"));
+        add("mount", bind(&directory, &directory));
         add("log-driver", "none".to_owned());
         add("env", format!("{}={}", LEASE.0, LEASE.1));
         add("env", format!("{}=1", cluster::OWN_HOSTS_FILE));
@@ -313,5 +311,21 @@ impl Hosts for ContainerHosts {
 
     fn clean_up(&self) -> Result<(), String> {
         self.resources.clean_up()
+    }
+}
+
+/// Returns the value of `--mount`. It is a row of CSV, and a path may contain commas.
+fn bind(source: impl std::fmt::Display, target: impl std::fmt::Display) -> String {
+    let fields = [format!("source={source}"), format!("target={target}")];
+    let quoted =
+        |it: String| if it.contains([',', '"']) { format!("\"{}\"", it.replace('"', "\"\"")) } else { it };
+    format!("type=bind,{}", fields.map(quoted).join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_comma_stays_in_the_path_of_a_mount() {
+        assert_eq!(super::bind("/a,\"b", "/c"), r#"type=bind,"source=/a,""b",target=/c"#);
     }
 }
