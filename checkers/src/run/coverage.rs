@@ -271,7 +271,8 @@ impl Checker for FaultCoverage {
         reasons.extend((!summary.phases.contains(&Phase::Done)).then(|| ENDED_EARLY.to_owned()));
         let made: usize = summary.faults.values().map(|made| made[0]).sum();
         let reasons = (!reasons.is_empty()).then(|| reasons.join("; "));
-        Report::conclude(self.name(), Vec::new(), reasons, format!("{made} faults"))
+        let faults = if made == 1 { "fault" } else { "faults" };
+        Report::conclude(self.name(), Vec::new(), reasons, format!("{made} {faults}"))
     }
 }
 

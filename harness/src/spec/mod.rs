@@ -323,7 +323,7 @@ impl TestSpec {
             (
                 self.delay_threads && !on.delays_threads,
                 "--delay-threads",
-                "it requires --on vm, netns or local",
+                "it requires --on vm, netns or local, or a definition on sim",
             ),
             (
                 self.faults.is_plan() && self.nemesis_interval.is_some(),

@@ -102,7 +102,7 @@ pub struct TestArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["nemesis", "plan"], help_heading = "Faults", hide_short_help = true)]
     pub nemesis_file: Option<PathBuf>,
     /// Delay single threads of the nodes at random moments, so that others overtake them: shows races between threads (with
-    /// --on vm, netns or local)
+    /// --on sim, vm, netns or local)
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub delay_threads: bool,
     /// Show this many processors to each server of --on sim [default: 1, 2 or 4, by the seed]
