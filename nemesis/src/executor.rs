@@ -133,9 +133,10 @@ impl Executor {
     /// Replaces all steps that are not due yet by those of another plan that are due after `now`. `rng` chooses the nodes from
     /// now on.
     pub fn continue_with(&mut self, plan: Plan, now: Time, rng: Rng) {
-        let mut other = Executor::new(plan, self.begin, rng);
-        other.steps.retain(|step| step.at > now);
-        (self.steps, self.rng) = (other.steps, other.rng);
+        let other = Executor::new(plan, self.begin, rng);
+        self.steps.retain(|step| step.at <= now);
+        self.steps.extend(other.steps.into_iter().filter(|step| step.at > now));
+        self.rng = other.rng;
     }
 
     /// Adds steps that are due after all others. Their times count from [`Executor::start_time`].
@@ -412,6 +413,16 @@ mod tests {
 
     fn nodes(nodes: &[u16]) -> Vec<NodeId> {
         nodes.iter().copied().map(NodeId).collect()
+    }
+
+    #[test]
+    fn a_branch_keeps_the_step_that_is_just_due() {
+        let plan = |times: [u64; 2]| {
+            Plan(times.map(|at| Step::repair(Time(at), &history::FaultKind::Kill.into())).into())
+        };
+        let mut executor = Executor::new(plan([5, 8]), Time::ZERO, Rng::new(1));
+        executor.continue_with(plan([5, 9]), Time(5), Rng::new(2));
+        assert_eq!(Vec::from_iter(executor.steps.iter().map(|step| step.at.0)), [5, 9]);
     }
 
     #[test]
