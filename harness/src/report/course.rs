@@ -9,7 +9,7 @@ use crate::store::observations::Observations;
 use crate::store::{evidence, node_logs};
 use checkers::Anomaly;
 use history::internal::HOLD;
-use history::{Event, History, NodeId, Op, Time};
+use history::{Call, Event, History, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::Duration;
@@ -109,7 +109,7 @@ impl<'s> Sources<'s> {
         let (from, to) = stated_period(&anomaly.story).filter(|_| ops.is_empty()).unwrap_or((from, to));
 
         // What loses a write follows it, and what makes a read stale is in force during it.
-        let mut focus = Vec::from_iter(ops.iter().filter(|op| !op.call.is_read()).map(|op| self.period(op)));
+        let mut focus = Vec::from_iter(ops.iter().filter(|op| is_write(op)).map(|op| self.period(op)));
         focus.extend(focus.is_empty().then_some((to, to)));
         let distance = |it: &Moment| {
             focus.iter().map(|(begin, end)| it.time.since(*end).max(begin.since(it.until))).min()
@@ -180,7 +180,7 @@ impl<'s> Sources<'s> {
             // A timeout says nothing about the moment of the effect. What matters is whether a fault came after the call.
             let (invoked, completed) = self.period(op);
             Moment {
-                is_acknowledgement: op.outcome.is_ok() && !op.call.is_read(),
+                is_acknowledgement: op.outcome.is_ok() && is_write(op),
                 ..Moment::new(if op.outcome.is_unknown() { invoked } else { completed }, &text)
             }
         };
@@ -307,6 +307,15 @@ impl<'s> Sources<'s> {
             String::new()
         }
     }
+}
+
+/// Returns whether a fault can lose the effect of an operation. The call that finds the end of a queue only shows such a loss.
+fn is_write(op: &Op<'_>) -> bool {
+    !op.call.is_read()
+        && !matches!(
+            (op.call, op.outcome),
+            (Call::Drain { .. }, _) | (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None)))
+        )
 }
 
 fn of_fault(fault: &FaultAttempt) -> Option<Moment> {

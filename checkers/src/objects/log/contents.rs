@@ -256,7 +256,8 @@ pub(super) fn losses(ops: &[Operation<'_>], logs: &Logs, passed: &Passed) -> Vec
         let explanation = format!(
             "The message {value}, {how} at offset {offset} of {key}, was {polled}, although polls reached offset {highest}."
         );
-        let events = message.polled_by.map(|by| ops[by].op.invoked).into_iter().chain([sender.invoked]);
+        let events =
+            message.polled_by.map(|by| ops[by].op.invoked).into_iter().chain([sender.invoked, *reached]);
         Some(Anomaly::new("lost write", key, explanation, events))
     };
 

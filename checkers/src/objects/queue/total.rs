@@ -141,7 +141,7 @@ impl TotalQueue {
                 let why = format!("a drain of {key} of unknown outcome may have taken {total} values");
                 Some(why + "; dequeue them one at a time")
             }
-            (Some(began), UnknownDequeues { single_dequeues: ones, .. }) => {
+            (Some([began, ended]), UnknownDequeues { single_dequeues: ones, .. }) => {
                 // What was enqueued later may still be in the queue.
                 missing.retain(|(_, copies, _)| copies.last < began);
                 let lost: usize = missing.iter().map(|(_, _, count)| count).sum();
@@ -150,26 +150,37 @@ impl TotalQueue {
                     return None;
                 }
                 let lost = missing.into_iter();
-                anomalies.extend(
-                    lost.map(|(value, copies, count)| lost_value(key, *value, copies.put, count, ones)),
-                );
+                anomalies.extend(lost.map(|(value, copies, count)| {
+                    lost_value(key, *value, copies, [began, ended], count, ones)
+                }));
                 None
             }
         }
     }
 }
 
-/// Explains that `count` copies of an acknowledged value never came out. `ones` is the number of dequeues of unknown
-/// outcome.
-fn lost_value(key: Key, value: Value, put: Option<usize>, count: usize, ones: usize) -> Anomaly {
+/// Explains that `count` copies of an acknowledged value never came out. `drained` has the events of the call that found the queue
+/// empty, and `ones` is the number of dequeues of unknown outcome.
+fn lost_value(
+    key: Key,
+    value: Value,
+    copies: &Copies<'_>,
+    drained: [usize; 2],
+    count: usize,
+    ones: usize,
+) -> Anomaly {
     let maybe = if ones == 0 {
         String::new()
     } else {
         format!(" (dequeues of unknown outcome took at most {ones} of these values)")
     };
-    let explanation =
-        format!("{key} acknowledged enqueues of {value}, but never returned {count} of its copies{maybe}.");
-    Anomaly::new("lost value", key, explanation, put)
+    let explanation = match copies.acked {
+        1 => format!("The enqueue of {value} was acknowledged, but {key} was drained without it{maybe}."),
+        all => format!(
+            "{all} enqueues of {value} were acknowledged, but {key} was drained without {count} of them{maybe}."
+        ),
+    };
+    Anomaly::new("lost value", key, explanation, copies.put.into_iter().chain([copies.last]).chain(drained))
 }
 
 /// The number of calls of unknown outcome that may have dequeued values.
@@ -179,12 +190,13 @@ struct UnknownDequeues {
     drains: usize,
 }
 
-/// Returns the copies of each value, the invocation of the last call that found the queue empty, and the number of
+/// Returns the copies of each value, the events of the last call that found the queue empty, and the number of
 /// calls of unknown outcome.
-fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<usize>, UnknownDequeues) {
+fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<[usize; 2]>, UnknownDequeues) {
     let mut values: BTreeMap<Value, Copies<'h>> = BTreeMap::new();
     let (mut drained, mut unknown_dequeues) = (None, UnknownDequeues::default());
     for op in ops {
+        let events = [op.invoked, op.completed.unwrap_or(op.invoked)];
         match (op.call, op.outcome) {
             (Call::Enqueue { value, .. }, outcome) => {
                 let copies = values.entry(*value).or_default();
@@ -192,7 +204,7 @@ fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<usize>, Un
                 match outcome {
                     Outcome::Ok(_) => {
                         copies.acked += 1;
-                        copies.last = copies.last.max(op.completed.unwrap_or(op.invoked));
+                        copies.last = copies.last.max(events[1]);
                     }
                     Outcome::Unknown(_) => copies.unknown += 1,
                     Outcome::Fail(_) => {
@@ -202,12 +214,12 @@ fn follow<'h>(ops: &[Op<'h>]) -> (BTreeMap<Value, Copies<'h>>, Option<usize>, Un
                     }
                 }
             }
-            (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None))) => drained = Some(op.invoked),
+            (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None))) => drained = Some(events),
             (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(Some(value)))) => {
                 values.entry(*value).or_default().out.push(op.invoked);
             }
             (Call::Drain { .. }, Outcome::Ok(Reply::List(all))) => {
-                drained = Some(op.invoked);
+                drained = Some(events);
                 all.iter().for_each(|value| values.entry(*value).or_default().out.push(op.invoked));
             }
             (Call::Dequeue { .. }, Outcome::Unknown(_)) => unknown_dequeues.single_dequeues += 1,
@@ -223,6 +235,15 @@ mod tests {
     use super::*;
     use crate::Verdict;
     use crate::testing::script::script;
+
+    #[test]
+    fn a_loss_has_the_events_of_its_enqueue_and_of_the_empty_queue() {
+        let history = script("A enq 1 ok; A enq 2 ok; B deq 2; B deq nil");
+        assert_eq!(
+            TotalQueue::default().check(&history, &Budget::default()).anomalies[0].events,
+            [0, 1, 6, 7]
+        );
+    }
 
     #[test]
     fn enqueued_values_are_dequeued_once() {
