@@ -115,7 +115,7 @@ impl UndoLog {
         let containers = names.iter().map(|name| ((*name).to_owned(), ContainerChanges::default())).collect();
         let contents = LogFile { engine: engine.command().to_owned(), containers, ids };
         let file = directory.join(RunId::new().map_err(failed)?.to_string());
-        write(&file, &contents, false).map_err(failed)?;
+        write(&file, &contents).map_err(failed)?;
         Ok(UndoLog { engine, file, contents: Mutex::new(contents) })
     }
 
@@ -131,12 +131,7 @@ impl UndoLog {
             change(changes);
         }
         if new.containers != contents.containers {
-            // The engine stores restart policies on disk, so the log must be there first.
-            let policies = |file: &LogFile| {
-                file.containers.values().map(|changes| changes.restart.clone()).collect::<Vec<_>>()
-            };
-            let synced = policies(&new) != policies(&contents);
-            write(&self.file, &new, synced).map_err(|why| {
+            write(&self.file, &new).map_err(|why| {
                 let file = self.file.display();
                 io::Error::new(why.kind(), format!("cannot write the undo log {file}: {why}"))
             })?;
@@ -230,18 +225,13 @@ fn read(file: &Path) -> io::Result<LogFile> {
     Ok(serde_json::from_slice(&fs::read(file)?)?)
 }
 
-/// Writes the file atomically. If `synced` is set, it is on disk when this returns.
-fn write(file: &Path, contents: &LogFile, synced: bool) -> io::Result<()> {
+/// Writes the file atomically, and syncs it: the engine stores restart policies on disk, and a torn log could not be read.
+fn write(file: &Path, contents: &LogFile) -> io::Result<()> {
     let draft = file.with_extension("new");
     fs::write(&draft, serde_json::to_vec(contents)?)?;
-    if synced {
-        File::open(&draft)?.sync_all()?;
-    }
+    File::open(&draft)?.sync_all()?;
     fs::rename(draft, file)?;
-    match file.parent().filter(|_| synced) {
-        Some(directory) => File::open(directory)?.sync_all(),
-        None => Ok(()),
-    }
+    file.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
 /// Reverts everything in an undo log and removes it. Returns the containers that were changed.
@@ -263,7 +253,7 @@ fn revert(engine: &Engine, file: &Path, contents: &mut LogFile) -> Result<Vec<St
             io::ErrorKind::NotFound => Ok(()),
             _ => Err(why),
         }),
-        false => write(file, contents, false),
+        false => write(file, contents),
     };
     left.extend(kept.err().map(|why| format!("cannot update the undo log {}: {why}", file.display())));
     if left.is_empty() { Ok(reverted) } else { Err(left.join("; ")) }
@@ -364,6 +354,9 @@ fn start_when_stopped(engine: &Engine, container: &str) -> Result<(), String> {
         }
         // A run that was killed just after the signal leaves a container that still runs, but not for long.
         if Instant::now() >= deadline {
+            tracing::warn!(
+                "the container {container} was told to stop, but still runs; start it if it stops later"
+            );
             break;
         }
         sleep(POLL_INTERVAL);
