@@ -13,7 +13,7 @@ const FAMILIES: [(&str, &str); 3] = [
     (
         "reads miss earlier writes",
         "stale read,stale element,not linearizable,G-single-realtime,G-single-process,G-nonadjacent-realtime,G-nonadjacent-process,\
-  read your writes,monotonic reads,out of bounds,impossible count,missed increment,counter went backwards",
+  no-order-realtime,no-order-process,read your writes,monotonic reads,out of bounds,impossible count,missed increment,counter went backwards",
     ),
     (
         "writes are lost",

@@ -337,6 +337,12 @@ mod tests {
     }
 
     #[test]
+    fn a_stale_read_is_one_finding_also_if_no_cycle_shows_it() {
+        let runs = ["linearizable: stale read", "rw-register: no-order-realtime", "rw-register: no-order"];
+        assert_eq!(seeds(&runs.map(|it| (it, "pause", None))), [vec![1, 2], vec![3]]);
+    }
+
+    #[test]
     fn a_check_that_always_fails_does_not_absorb_a_rarer_symptom() {
         let mut lines = [
             TestLine::showing(1, "watch", "kill"),

@@ -162,8 +162,13 @@ fn also(finding: &Finding<'_>) -> String {
 
 fn entry(finding: &Finding<'_>) -> String {
     let remark = match &finding.smallest {
-        Some((it, _)) => {
-            format!("# run = \"NAME.tribunal\"  # a copy of {:?}\n", it.run.join(portable::FILE))
+        Some((it, needs)) => {
+            let wide = if needs.is_empty() {
+                "# No fault is known to be needed, so this excuses its symptoms under any faults.\n"
+            } else {
+                ""
+            };
+            format!("{wide}# run = \"NAME.tribunal\"  # a copy of {:?}\n", it.run.join(portable::FILE))
         }
         None => {
             let mut common = BTreeSet::from_iter(finding.runs[0].signs.faults.iter().map(|it| group_of(it)));

@@ -115,7 +115,8 @@ impl Sweep {
         let rests_on_message = signs::is_exit(&symptom)
             || search.is_over() && line.signs.is_of_command(&symptom) && symptom.contains(": ");
         let has_one_fault = search.best.size().1 == 1;
-        let (size, mut result) = (search.best.to_string(), search.finish(&mut Silent).ok()?);
+        let rest = if search.is_over() { " (unfinished, `tribunal shrink` goes on)" } else { "" };
+        let (size, mut result) = (format!("{}{rest}", search.best), search.finish(&mut Silent).ok()?);
         result.write().ok()?;
         Portable::write(&result.run_directory, &result.test.spec.system).ok()?;
 
