@@ -32,7 +32,7 @@ impl Cluster {
     /// Returns the result of each seed, without what depends on the machine. Panics if one has several.
     fn results(&self, store: &str) -> BTreeMap<u64, Value> {
         let (lines, result) = (self.lines(store), |line: &Value| {
-            json!([line["test"], line["verdict"], line["what"], line["reach"]])
+            json!([line["test"], line["verdict"], line["what"], line["reach"], line["signs"]])
         });
         let results: BTreeMap<u64, Value> =
             lines.iter().map(|line| (line["seed"].as_u64().expect("it has a seed"), result(line))).collect();
@@ -50,9 +50,14 @@ impl Cluster {
     }
 }
 
-/// Returns the output of a sweep without the lines with paths.
+/// Returns the output of a sweep without its paths and its findings. How far shrinking gets in its time decides how these are split.
 fn summary(ended: &ProgramResult) -> Vec<&str> {
-    ended.out.lines().filter(|line| !line.contains("/sweep-")).collect()
+    let is_of_finding = |line: &str| [" × ", "  also:", "  reproduce:"].iter().any(|it| line.contains(it));
+    ended
+        .out
+        .lines()
+        .filter(|line| !line.is_empty() && !line.contains("/sweep-") && !is_of_finding(line))
+        .collect()
 }
 
 #[test]
