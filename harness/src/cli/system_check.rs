@@ -6,6 +6,7 @@ use crate::check::rules::{conclude, live::LiveChecks};
 use crate::cli::args::{DoctorArgs, TargetName};
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
+use crate::report::count::counted;
 use crate::spec::faults;
 use crate::spec::guarantees::{self, Guarantee};
 use crate::spec::passwords;
@@ -109,7 +110,14 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     let begin = Instant::now();
     cluster.start()?;
     let seconds = begin.elapsed().as_secs_f64();
-    step("cluster", &format!("{} nodes on {} after {seconds:.1} s", cluster.nodes().len(), target.name()));
+    step(
+        "cluster",
+        &format!(
+            "{} on {} after {seconds:.1} s",
+            counted(cluster.nodes().len(), "node", "nodes"),
+            target.name()
+        ),
+    );
 
     try_workloads(
         cluster.as_mut(),

@@ -107,6 +107,11 @@ pub enum Command {
         more: MoreSweepArgs,
     },
     /// Strike at every place in a program, in the simulator, and remember which were tried
+    #[command(after_help = "Examples:
+  tribunal search ./kv.toml --time-budget 30m
+  tribunal search --compose compose.yaml -- pytest
+  tribunal search --compose compose.yaml -- --nemesis kill,crash -- pytest
+      options of `tribunal test`, and then a test suite")]
     Search {
         #[command(flatten)]
         args: SweepArgs,

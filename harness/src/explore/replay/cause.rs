@@ -83,6 +83,9 @@ impl Replay<'_> {
         let cause = search(wanted.1.clone(), period, measure);
 
         listener.status("");
+        if stop.load(Ordering::Relaxed) {
+            listener.warning("the search for the cause was interrupted, so its period may be too wide");
+        }
         cause.map(|cause| Cause {
             answer: history::naming::with_nodes(&repeated.file.application.nodes, || {
                 answer(&cause, repeated)
