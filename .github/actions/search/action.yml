@@ -7,6 +7,8 @@ inputs:
     description: The path of a Compose file, instead of a system
   command:
     description: A test suite to run under faults, as a line for the shell
+  nemesis:
+    description: The faults, such as kill,crash, instead of the default ones
   release:
     description: The tag of the release that has Tribunal's package
     required: true
@@ -56,11 +58,12 @@ runs:
         SYSTEM: ${{ inputs.system }}
         COMPOSE: ${{ inputs.compose }}
         COMMAND: ${{ inputs.command }}
+        NEMESIS: ${{ inputs.nemesis }}
         BUDGET: ${{ inputs.time-budget }}
         NAME: ${{ inputs.name }}
       run: |
         tribunal search ${SYSTEM:+"$SYSTEM"} ${COMPOSE:+--compose "$COMPOSE"} --time-budget "$BUDGET" \
-          --corpus "store/corpus/$NAME" --store "store/searches/$NAME" ${COMMAND:+-- sh -c "$COMMAND"}
+          --corpus "store/corpus/$NAME" --store "store/searches/$NAME" ${NEMESIS:+-- --nemesis "$NEMESIS"} ${COMMAND:+-- sh -c "$COMMAND"}
 
     # A search that has found a bug has learned something too.
     - if: always() && steps.corpus.outcome == 'success'
