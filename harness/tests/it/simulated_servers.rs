@@ -175,6 +175,30 @@ fn crash_points_are_refused_where_they_cannot_be_reached() {
 }
 
 #[test]
+#[ignore = "real: needs Redis and namespaces"]
+fn shrinking_warns_if_the_message_of_a_check_has_changed() {
+    let project = crate::applications::Project::votes(
+        r#"name = "store"
+        nodes = 1
+        client.driver = "redis"
+        guarantees = { set = "all", faults = [] }
+        [[process]]
+        name = "redis"
+        start = ["redis-server", "--protected-mode", "no", "--dir", "{{ data }}"]
+        ports.client = 6379
+        [[check]]
+        name = "is empty"
+        command = ["sh", "-c", "redis-cli -h {{ first.ip }} dbsize | sed '/^0$/d; s/^1$/few/; s/^[0-9]*$/many/; s/^/the keys of the store are /'"]
+        output = ""
+        "#,
+    );
+    project.expect(1, "test app.toml --on sim --seed 1 --time-limit 1s --rate 10 --keys 3 --nemesis none");
+
+    let warns = || project.expect(1, "shrink store/latest").err.contains("may show another bug");
+    assert_eq!([warns(), warns()], [true, false]);
+}
+
+#[test]
 fn the_cause_of_a_lost_write_is_found_long_before_the_read_that_shows_it() {
     let store = TempDir::new().expect("there is a temporary directory");
     let test = "test raft --on sim --nodes 3 --seed 3 --time-limit 5s --rate 20 --nemesis partition --nemesis-interval 1s";

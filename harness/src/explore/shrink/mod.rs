@@ -14,7 +14,8 @@ mod windows;
 
 use crate::backends::{Cost, Properties};
 use crate::check::analyze::Analysis;
-use crate::check::{rules, signs};
+use crate::check::rules;
+use crate::check::signs::{self, Signs};
 use crate::recorded::run::RecordedRun;
 use crate::report::count::counted;
 use crate::run::{Executor, Reporter, RunResult, Silent, Test, extension};
@@ -105,6 +106,8 @@ struct TargetAnomaly {
 /// The search for the smallest run with an anomaly.
 pub struct Search {
     wanted: TargetAnomaly,
+    /// The symptoms of the recorded run.
+    symptoms: Vec<String>,
     /// The smallest run so far.
     pub best: Candidate,
     /// What all runs share.
@@ -179,6 +182,7 @@ impl Search {
         let mut search = Search {
             recorded_parts: Vec::new(),
             struck,
+            symptoms: Signs::of(&analysis.reports, history).symptoms.into_keys().collect(),
             wanted: TargetAnomaly { checker: report.checker.clone(), name: anomaly.name.clone(), symptom },
             best: Candidate::default(),
             is_rule: file.application.checks.contains(&report.checker),
@@ -397,12 +401,26 @@ impl Search {
     }
 
     fn leave_out_operations(&mut self) {
+        // A queue needs a final call for each value that is left in it, so trying these first could use up the time.
+        if self.is_costly() {
+            self.leave_out_main_calls();
+            self.leave_out_final_calls();
+        } else {
+            self.leave_out_final_calls();
+            self.leave_out_main_calls();
+        }
+    }
+
+    fn leave_out_final_calls(&mut self) {
         let calls = self.best.operations.finale.clone();
         minimize(&calls, |rest| {
             let mut fewer = self.best.clone();
             fewer.operations.finale = rest.to_vec();
             self.accept(fewer).is_some()
         });
+    }
+
+    fn leave_out_main_calls(&mut self) {
         let calls = self.best.operations.main.clone();
         minimize(&calls, |rest| {
             let mut fewer = self.best.clone();
@@ -547,6 +565,18 @@ impl Search {
             // A signal ended the search, not this run.
             return self.test(&self.best).prepare()?.run(reporter, &AtomicBool::new(false));
         };
+
+        // A message may change with the size of a run, so only the user can tell whether the bug has changed too.
+        let own = result.analysis.reports.iter().filter(|it| it.checker == self.wanted.checker);
+        let left = Vec::from_iter(
+            own.flat_map(|it| &it.anomalies).flat_map(|it| signs::symptoms(&self.wanted.checker, it)),
+        );
+        if let Some(new) = left.first().filter(|_| !left.iter().any(|it| self.symptoms.contains(it))) {
+            reporter.warning(&format!(
+                "the smallest run may show another bug; the recorded one did not have {new:?}"
+            ));
+        }
+
         if let Err(error) = result.run_directory.link_latest() {
             reporter.warning(&error.to_string());
         }
