@@ -37,13 +37,13 @@ impl BranchPoints {
         self.due.iter().find(|(_, seed)| seed.is_some()).map(|(time, _)| *time)
     }
 
-    /// If the next moment is due, returns the plan to follow from now on, and the source of all later randomness. `begin` is the
+    /// If the next moment is due, returns the plan to follow, the time from which it counts, and the source of all later randomness. `begin` is the
     /// beginning of the main phase. If the host copies this machine then, the machine pauses first.
     ///
     /// # Errors
     /// If the host provides no seed, or the plan cannot be written.
-    pub fn pass_due(&mut self, now: Time, begin: Time) -> Result<Option<(Plan, Rng)>, HarnessError> {
-        let Some((_, seed)) = self.due.first().copied().filter(|(time, _)| *time <= now) else {
+    pub fn pass_due(&mut self, now: Time, begin: Time) -> Result<Option<(Plan, Time, Rng)>, HarnessError> {
+        let Some((time, seed)) = self.due.first().copied().filter(|(time, _)| *time <= now) else {
             return Ok(None);
         };
         self.due.remove(0);
@@ -51,15 +51,19 @@ impl BranchPoints {
         let rng = Rng::new(seed.map_err(|error| HarnessError::new("continue with another seed", error))?);
 
         // A given plan was not chosen by a seed.
-        if !self.spec.faults.is_plan() {
-            let BranchPoints { spec, system, nodes, support, .. } = &*self;
-            let requested = RequestedFaults::parse(spec, system, *nodes, &rng)?;
-            let other = FaultPlanner { spec, system, nodes: *nodes, support }.plan(&requested, &rng)?;
-
-            self.plan = joined(std::mem::take(&mut self.plan), other.plan, Time(now.0 - begin.0));
-            self.run_directory.iter().try_for_each(|run| run.write_plan(&self.plan))?;
+        if self.spec.faults.is_plan() {
+            return Ok(Some((self.plan.clone(), now, rng)));
         }
-        Ok(Some((self.plan.clone(), rng)))
+
+        let BranchPoints { spec, system, nodes, support, .. } = &*self;
+        let requested = RequestedFaults::parse(spec, system, *nodes, &rng)?;
+        let other = FaultPlanner { spec, system, nodes: *nodes, support }.plan(&requested, &rng)?;
+
+        // The runner may have slept past the moment until its next fault, which the new seed must replace too.
+        let from = time.max(begin);
+        self.plan = joined(std::mem::take(&mut self.plan), other.plan, Time(from.0 - begin.0));
+        self.run_directory.iter().try_for_each(|run| run.write_plan(&self.plan))?;
+        Ok(Some((self.plan.clone(), from, rng)))
     }
 }
 

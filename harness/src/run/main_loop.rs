@@ -480,9 +480,9 @@ impl<'r, W: Write> Run<'r, W> {
     fn branch_if_due(&mut self, executor: &mut Executor) -> Result<(), HarnessError> {
         let now = self.cluster.now();
         let Some(points) = &mut self.branch_points else { return Ok(()) };
-        if let Some((plan, rng)) = points.pass_due(now, executor.start_time())? {
+        if let Some((plan, from, rng)) = points.pass_due(now, executor.start_time())? {
             self.cluster.reseed(&rng.split("cluster"));
-            executor.continue_with(plan, now, rng.split("nemesis"));
+            executor.continue_with(plan, from, rng.split("nemesis"));
         }
         Ok(())
     }
