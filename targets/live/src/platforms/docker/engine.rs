@@ -4,6 +4,7 @@ use super::engine_location;
 use linux::tether::Tether;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
@@ -13,6 +14,19 @@ use std::time::Duration;
 
 /// An engine command that takes longer than this has failed.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// The environment variables that select the engine to which Docker or Podman connects.
+const SELECTORS: [&str; 7] = [
+    "DOCKER_HOST",
+    "DOCKER_CONTEXT",
+    "DOCKER_CONFIG",
+    "DOCKER_CERT_PATH",
+    "DOCKER_TLS_VERIFY",
+    "CONTAINER_HOST",
+    "CONTAINER_CONNECTION",
+];
+
+/// The values of such variables; `None` for one that is not set.
+pub(super) type Selection = BTreeMap<String, Option<String>>;
 
 /// Why a command of the engine has failed.
 #[derive(Debug)]
@@ -27,12 +41,37 @@ enum Failure {
 #[derive(Debug, Clone)]
 pub struct Engine {
     command: String,
+    /// Replaces the variables of this process.
+    selection: Selection,
 }
 
 impl Engine {
     /// Creates an engine with this command, such as `docker` or `podman`, without running it.
     pub fn new(command: &str) -> Engine {
-        Engine { command: command.to_owned() }
+        Engine { command: command.to_owned(), selection: Selection::new() }
+    }
+
+    /// Returns the variables with which another process reaches this engine.
+    pub(super) fn selection(&self) -> Selection {
+        let inherited = SELECTORS.map(|name| (name.to_owned(), std::env::var(name).ok()));
+        inherited.into_iter().chain(self.selection.clone()).collect()
+    }
+
+    /// Returns the engine that these variables select.
+    pub(super) fn selected_by(self, selection: Selection) -> Engine {
+        Engine { selection, ..self }
+    }
+
+    /// Prepares the engine's command, without arguments.
+    fn prepare(&self) -> Command {
+        let mut command = Command::new(&self.command);
+        for (name, value) in &self.selection {
+            match value {
+                Some(value) => command.env(name, value),
+                None => command.env_remove(name),
+            };
+        }
+        command
     }
 
     /// Returns the engine's command, such as `docker`.
@@ -142,10 +181,7 @@ impl Engine {
 
     /// Returns the last lines of the output of a container, as one.
     pub fn log_tail(&self, container: &str) -> String {
-        let output = Command::new(&self.command)
-            .args(["logs", "--tail", "10", container])
-            .stdin(Stdio::null())
-            .output();
+        let output = self.prepare().args(["logs", "--tail", "10", container]).stdin(Stdio::null()).output();
         let text = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
         error_message(&cluster::internal::without_colours(&String::from_utf8_lossy(&text)))
             .unwrap_or_else(|| "it is empty".to_owned())
@@ -166,7 +202,7 @@ impl Engine {
         mut input: impl Read + Send + 'static,
         long: Option<Duration>,
     ) -> Result<(String, String), Failure> {
-        let mut command = Command::new(&self.command);
+        let mut command = self.prepare();
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         if long.is_some() {
             command.process_group(0);

@@ -6,7 +6,7 @@
 //! outlives a reboot, because changed restart policies do.
 
 use super::container_info::ContainerInfo;
-use super::engine::Engine;
+use super::engine::{Engine, Selection};
 use crate::earlier_runs;
 use crate::platforms::containers::process::{ContainerProcess, NotVerified};
 use crate::process::tree;
@@ -49,6 +49,9 @@ pub struct UndoLog {
 struct LogFile {
     /// The container engine's command.
     engine: String,
+    /// The variables that selected the engine. Another engine would report the containers as removed. Older files have none.
+    #[serde(default)]
+    selection: Selection,
     /// What must be reverted in each container that the run uses, by name.
     containers: BTreeMap<String, ContainerChanges>,
     /// The id of each of these containers, by name. Files of version 0.1 have none.
@@ -113,7 +116,8 @@ impl UndoLog {
         }
         let ids = containers.iter().map(|(name, id)| ((*name).to_owned(), (*id).to_owned())).collect();
         let containers = names.iter().map(|name| ((*name).to_owned(), ContainerChanges::default())).collect();
-        let contents = LogFile { engine: engine.command().to_owned(), containers, ids };
+        let contents =
+            LogFile { engine: engine.command().to_owned(), selection: engine.selection(), containers, ids };
         let file = directory.join(RunId::new().map_err(failed)?.to_string());
         write(&file, &contents).map_err(failed)?;
         Ok(UndoLog { engine, file, contents: Mutex::new(contents) })
@@ -178,7 +182,8 @@ fn revert_in(directory: &Path, of: impl Fn(RunId) -> bool) -> Vec<Result<String,
         let _alone = File::open(directory).inspect(|directory| drop(directory.lock()));
         let reverted = read_existing(&file).and_then(|contents| {
             let Some(mut contents) = contents else { return Ok(Vec::new()) };
-            revert(&Engine::new(&contents.engine.clone()), &file, &mut contents)
+            let engine = Engine::new(&contents.engine).selected_by(contents.selection.clone());
+            revert(&engine, &file, &mut contents)
         });
         match reverted {
             Ok(names) => done.extend(names.into_iter().map(Ok)),
@@ -545,6 +550,24 @@ mod tests {
         undo_log.close().unwrap();
         assert!(!undo_log.file.exists());
         kill_child(child);
+    }
+
+    #[test]
+    fn another_process_reverts_changes_in_the_engine_of_their_run() {
+        let directory = tempfile::tempdir().unwrap();
+        let (logs, commands) = (directory.path().join("logs"), directory.path().join("commands"));
+        let script = format!("echo $1 $DOCKER_HOST >> {}; echo false", commands.display());
+        let selection = Selection::from([("DOCKER_HOST".to_owned(), Some("unix:///of-the-run".to_owned()))]);
+        let engine = Engine::of_script(directory.path(), &script).selected_by(selection);
+        let undo_log = UndoLog::open_in(&logs, engine, &[("a", "")]).unwrap();
+        undo_log.record("a", |changes| changes.killed = true).unwrap();
+        std::mem::forget(undo_log);
+
+        assert_eq!(revert_in(&logs, |_| true), [Ok("a".to_owned())]);
+        assert_eq!(
+            fs::read_to_string(commands).unwrap(),
+            "inspect unix:///of-the-run\nstart unix:///of-the-run\n"
+        );
     }
 
     #[test]
