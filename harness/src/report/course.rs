@@ -9,7 +9,7 @@ use crate::store::observations::Observations;
 use crate::store::{evidence, node_logs};
 use checkers::Anomaly;
 use history::internal::HOLD;
-use history::{Call, Event, History, NodeId, Op, Outcome, Reply, Time};
+use history::{Call, Event, History, Mop, NodeId, Op, Outcome, Reply, Time};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::Duration;
@@ -309,13 +309,13 @@ impl<'s> Sources<'s> {
     }
 }
 
-/// Returns whether a fault can lose the effect of an operation. The call that finds the end of a queue only shows such a loss.
+/// Returns whether a fault can lose the effect of an operation. A poll, or the call that finds the end of a queue, only shows such a loss.
 fn is_write(op: &Op<'_>) -> bool {
-    !op.call.is_read()
-        && !matches!(
-            (op.call, op.outcome),
-            (Call::Drain { .. }, _) | (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None)))
-        )
+    match (op.call, op.outcome) {
+        (Call::Drain { .. }, _) | (Call::Dequeue { .. }, Outcome::Ok(Reply::Read(None))) => false,
+        (Call::Txn { mops }, _) if mops.iter().all(|mop| matches!(mop, Mop::Poll)) => false,
+        (call, _) => !call.is_read(),
+    }
 }
 
 fn of_fault(fault: &FaultAttempt) -> Option<Moment> {
@@ -345,4 +345,15 @@ fn stated_period(story: &str) -> Option<(Time, Time)> {
     let mut times = words.filter_map(|word| Some(Time::ZERO + nemesis::duration(word).ok()?));
     let first = times.next()?;
     Some(times.next().filter(|end| *end > first).map_or((Time::ZERO, first), |end| (first, end)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_that_only_show_a_loss_are_no_writes() {
+        let history = history::text::parse("A:enq1; A:deq1; A:deqnil; B:[sx1 poll?]; C:[poll?]").unwrap();
+        assert_eq!(Vec::from_iter(history.ops().map(|op| is_write(&op))), [true, true, false, true, false]);
+    }
 }
