@@ -108,6 +108,12 @@ impl RecordedRun {
         syntax: &dyn Syntax,
     ) -> Result<RecordedRun, HarnessError> {
         let failed = |why: &str| HarnessError::new(format!("repeat {}", path.display()), why);
+        if path.ends_with("latest") && path.try_exists().is_ok_and(|exists| !exists) {
+            return Err(failed("there is no such run").advise(
+                "A sweep or a search sets no `latest`. Name the run that it has printed for a finding.",
+            ));
+        }
+
         let source = HistoryFile::find(unpacked.as_ref().map_or(path, TempDir::path))?;
         let run = source.run.clone().ok_or_else(|| failed("it is not a run of `tribunal test`"))?;
         let test = run.read_test_file()?.ok_or_else(|| failed("there is no test.json beside its history"))?;
