@@ -15,7 +15,7 @@ test *args:
 # Run the real tier as root, or the tests whose names contain the arguments
 real *args:
     scripts/corpus "$TRIBUNAL_CORPUS"
-    static=$(.ci/static) && eval "$static" && cargo nextest run --workspace --profile real --run-ignored only "$@"
+    . .ci/env && static=$(.ci/static) && eval "$static" && cargo nextest run --workspace --profile real --run-ignored only "$@"
 
 # Run the soak tier as root, or one part: tests [NAME...], docs, fuzz, kernels, arm64
 soak *args:

@@ -7,7 +7,7 @@ permissions:
   contents: read
 jobs:
   soak:
-    timeout-minutes: 180
+    timeout-minutes: 360
     runs-on: ubuntu-latest
     container:
       image: rust:1-bookworm
