@@ -377,12 +377,14 @@ fn soak_a_seat_that_is_sold_twice_is_shrunk_to_a_few_operations() {
     let project = Project::shop();
     project.write("plan.json", &pauses_of_the_shop(15));
     project.expect(1, "test shop.toml --on netns --plan plan.json --time-limit 60s --fail-fast");
-    project.expect(1, "shrink store/latest --time-budget 4m");
+    let shrunk = project.expect(1, "shrink store/latest --time-budget 4m");
     let (verdict, rule) = (json_file(&project.path("store/latest/verdict.json")), "no seat is sold twice");
     assert_eq!(project.reports()[rule]["verdict"], "invalid");
     let operations = json_file(&project.path("store/latest/operations.json"));
     assert!(
         operations["main"].as_array().unwrap().len() <= 10
-            && verdict["faults"].as_array().unwrap().len() <= 2
+            && verdict["faults"].as_array().unwrap().len() <= 2,
+        "{}",
+        shrunk.transcript()
     );
 }
