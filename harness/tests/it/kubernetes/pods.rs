@@ -100,16 +100,20 @@ impl Cluster {
 #[ignore = "soak: needs root, and runs Kubernetes"]
 fn soak_reference_nodes_in_pods_get_each_fault_and_a_known_bug_is_found_again() {
     let cluster = Cluster::with_examples();
-    for faults in [
-        "partition,kill,pause,packets",
-        "clock,pressure,connection:reset,request:lose-reply,partition:clients/n1",
-    ] {
+    for faults in ["partition,kill,pause,packets", "clock,pressure,connection:reset,partition:clients/n1"] {
         let words = format!(
             "test raft --on kubernetes --nodes 3 --seed 1 --time-limit 25s --nemesis-interval 2s --nemesis {faults}"
         );
         let ended = cluster.expect(&words, 0, &["VALID under"]);
         assert!(ended.out.lines().next().unwrap().contains("of context admin"));
     }
+
+    // Faults of requests do not read the protocol of the reference node.
+    cluster.expect(
+        "test raft --on kubernetes --nodes 3 --seed 1 --time-limit 10s --nemesis-interval 2s --nemesis request:lose-reply",
+        2,
+        &["the reply to data was lost, but the protocol is unknown", "linearizable  valid"],
+    );
 
     let steps =
         ["delete", "force", "evict", "scale", "rollout"].into_iter().zip(0..).map(|(variant, number)| {
