@@ -112,7 +112,7 @@ fn a_killed_sweep_is_resumed_and_shards_give_the_same_results() {
     let (expected, _) = verdicts(whole.path());
     assert_eq!(expected.len(), 30);
     let latest = start(&["shrink".to_owned(), whole.path().join("latest").display().to_string()], whole);
-    assert!(latest.code == Some(255) && latest.err.contains("sets no `latest`"), "{}", latest.transcript());
+    assert!(latest.code == Some(254) && latest.err.contains("sets no `latest`"), "{}", latest.transcript());
 
     let arguments = sweep("30", &["--jobs", "1"]);
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
