@@ -106,6 +106,20 @@ impl Simulated {
     }
 }
 
+impl Test {
+    /// Returns the nodes that have served the operations of an anomaly, or that its explanation names, in the simulated run of this
+    /// test. Unless it `is_traced`, they are the nodes that the clients have asked.
+    pub(crate) fn nodes_of(&self, anomaly: &Anomaly, history: &History, is_traced: bool) -> Vec<NodeId> {
+        let first = anomaly.events.first().and_then(|it| history.entries().get(*it)).filter(|_| is_traced);
+        let trace = first.and_then(|it| simulated_trace(self, history, it.time - LEAD)).unwrap_or_default();
+
+        let analysis = &Analysis::new(history, Vec::new());
+        let sources = Sources { analysis, history, observations: &Observations::default(), run: None };
+        let names = sequence::nodes_of(anomaly, &trace, sources);
+        (1..u16::MAX).map(NodeId).filter(|it| names.contains(&it.to_string())).take(names.len()).collect()
+    }
+}
+
 /// Repeats a simulation that had this history with a tracer, which would slow down all the runs without an anomaly.
 fn simulated_trace(test: &Test, history: &History, from: Time) -> Option<Vec<Traced>> {
     // An interrupted run would go on to its time limit.

@@ -121,3 +121,20 @@ fn soak_git_bisect_finds_the_commit_of_a_missing_sync_and_of_a_race() {
         assert_eq!(project.shell("git show -s --format=%s bisect/bad").trim(), culprit.to_string(), "{log}");
     }
 }
+
+#[test]
+fn a_stale_read_of_an_isolated_leader_is_not_blamed_on_a_kill_that_could_cause_another() {
+    let project = Project::votes("");
+    let mut test = project.command("test raft --on sim --seed 4 --bug reads-without-quorum");
+    assert_eq!(test.env_remove("TRIBUNAL_NEARBY_FAULTS").output().unwrap().status.code(), Some(1));
+    let diagram = project.read("store/latest/sequence.txt");
+    assert!(diagram.contains("cut "), "{diagram}");
+
+    // A busy machine may end the search early. The page then calls its faults nearby ones.
+    let (needed, verdict) = (project.path("store/latest/needed-faults.json"), project.path("store/latest/verdict.json"));
+    if needed.exists() {
+        let (needed, mut faults) = (json_file(&needed), json_file(&verdict)["faults"].as_array().unwrap().clone());
+        faults.retain(|it| needed["requested"].as_array().unwrap().contains(&it["at"]));
+        assert_eq!(Vec::from_iter(faults.iter().map(|it| &it["kind"])), ["partition"]);
+    }
+}

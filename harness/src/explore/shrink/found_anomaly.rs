@@ -38,16 +38,18 @@ impl WantedAnomaly {
 
     /// Finds the anomaly in the reports on a history with this number of clients.
     pub fn find(&self, reports: &[Report], history: &History, clients: u32) -> Option<FoundAnomaly> {
+        Some(FoundAnomaly::new(self.among(reports).next()?, history, clients))
+    }
+
+    /// Returns each such anomaly of these reports.
+    pub fn among<'r>(&'r self, reports: &'r [Report]) -> impl Iterator<Item = &'r Anomaly> {
         let of_checker = reports.iter().filter(|report| report.checker == self.checker);
         let has_symptom =
             |anomaly| self.symptom.iter().all(|it| signs::symptoms(&self.checker, anomaly).contains(it));
-        let anomaly = of_checker
+        of_checker
             .flat_map(|report| &report.anomalies)
             // Earlier versions gave each failure of a suite the name of its check.
-            .find(|anomaly| {
-                (anomaly.name == self.name || self.name == self.checker) && has_symptom(anomaly)
-            })?;
-        Some(FoundAnomaly::new(anomaly, history, clients))
+            .filter(move |anomaly| (anomaly.name == self.name || self.name == self.checker) && has_symptom(anomaly))
     }
 }
 

@@ -9,6 +9,7 @@ mod experiment;
 mod found_anomaly;
 mod minimize;
 mod needed_faults;
+mod occurrence;
 mod passes;
 mod restarts;
 mod strikes;

@@ -1,5 +1,7 @@
 //! Finds the faults of a run without which its anomaly disappears.
 
+use super::trials::Effort;
+use super::occurrence::{self, Occurrence};
 use super::{Limits, Shrinker, passes};
 use crate::backends::Cost;
 use crate::check::analyze::Analysis;
@@ -80,15 +82,31 @@ impl Failed<'_> {
 
         shrinker.trials.status = status;
         status("looking for the faults that the anomaly needs");
-        if !shrinker.best.strikes.is_empty() || !shrinker.reproduce() {
+        let (whole, parts) = (shrinker.best.clone(), shrinker.recorded_parts.clone());
+        if !whole.strikes.is_empty() || !shrinker.reproduce() {
             return None;
         }
         shrinker.apply(passes::ONLY_FAULTS);
 
+        // Any occurrence is much quicker to repeat than the recorded one, and mostly has the same faults.
+        let anomaly = self.analysis.first_anomaly()?;
+        shrinker.trials.occurrence = Some(Occurrence {
+            time: occurrence::time_of(anomaly, self.history),
+            nodes: self.test.nodes_of(anomaly, self.history, !shrinker.trials.runs_programs),
+        });
+        if !shrinker.accept(shrinker.best.clone(), Effort::Stubborn) {
+            tracing::debug!("the fewest faults lead to another occurrence of the anomaly");
+            (shrinker.best, shrinker.recorded_parts) = (whole, parts);
+            if !shrinker.reproduce() {
+                return None;
+            }
+            shrinker.apply(passes::ONLY_FAULTS);
+        }
+
         let begin = self.history.began(Phase::Main)? + shrinker.best.skipped;
         let faults = shrinker.best.faults.iter().filter(|step| !step.action.is_repair());
         let requested = faults.map(|step| self.request_of(step, begin)).collect::<Option<_>>()?;
-        let checkers::Anomaly { name: anomaly, events, .. } = self.analysis.first_anomaly()?.clone();
+        let checkers::Anomaly { name: anomaly, events, .. } = anomaly.clone();
         (!shrinker.trials.is_over()).then_some(NeededFaults {
             requested,
             anomaly,

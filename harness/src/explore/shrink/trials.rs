@@ -1,10 +1,11 @@
 //! Runs the candidates of a shrinker, within its budget.
 
+use super::occurrence::{self, Occurrence};
 use super::candidate::Candidate;
 use super::found_anomaly::{FoundAnomaly, WantedAnomaly};
 use super::{Limits, size_text};
 use crate::backends::{Cost, Properties};
-use crate::run::{Executor, RunResult, Test};
+use crate::run::{Executor, RunResult, Simulated, Test};
 use crate::spec::{Faults, Operations, TestSpec};
 use cluster::HarnessError;
 use rayon::prelude::*;
@@ -34,6 +35,8 @@ pub enum Effort {
 /// The runs of one shrinker.
 pub struct Trials {
     pub(super) wanted: WantedAnomaly,
+    /// The occurrence of the anomaly that a simulated run must repeat; `None` if any will do.
+    pub(super) occurrence: Option<Occurrence>,
     /// What all runs share.
     base: Test,
     pub(super) target: Properties,
@@ -66,6 +69,7 @@ impl Trials {
         });
         Trials {
             wanted,
+            occurrence: None,
             base,
             target,
             runs_programs,
@@ -138,9 +142,17 @@ impl Trials {
             return None;
         }
         let (test, wanted, stop, deadline) = (self.test(candidate), &self.wanted, &*self.stop, self.deadline);
+        let (recorded, is_traced) = (&self.occurrence, !self.runs_programs);
         let attempt = |(number, seed): (usize, &u64)| {
-            let run = (Instant::now() < deadline).then(|| test.clone().seed(*seed).simulate(stop))?;
-            let found = run.map(|run| wanted.find(&run.reports, &run.history, candidate.clients));
+            let test = test.clone().seed(*seed);
+            let run = (Instant::now() < deadline).then(|| test.simulate(stop))?;
+            let found = run.map(|Simulated { reports, history, .. }| {
+                let anomaly = wanted.among(&reports).find(|anomaly| {
+                    let nodes = || test.nodes_of(anomaly, &history, is_traced);
+                    recorded.iter().all(|it| it.is_repeated(candidate, occurrence::time_of(anomaly, &history), nodes))
+                })?;
+                Some(FoundAnomaly::new(anomaly, &history, candidate.clients))
+            });
             Some((number, found.transpose()?))
         };
 

@@ -64,6 +64,11 @@ pub enum RowKind {
     Violation,
 }
 
+/// Returns the names of the nodes that an anomaly is about.
+pub fn nodes_of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> BTreeSet<String> {
+    Subject::of(anomaly, sources, trace).map(|it| it.nodes).unwrap_or_default()
+}
+
 impl Sequence {
     /// Draws an anomaly from the trace of its run; `None` if there is no trace.
     pub fn of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> Option<Sequence> {

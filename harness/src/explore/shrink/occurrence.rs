@@ -1,0 +1,81 @@
+//! Tells whether a run with fewer faults has reached an anomaly in the same way as the recorded run.
+//!
+//! One bug often has several ways to one anomaly: a read is stale on an isolated old leader, and also on the successor of a killed
+//! one. Any of them will do for the smallest run, but the page of the recorded run must name the faults of its own way.
+
+use super::candidate::Candidate;
+use checkers::Anomaly;
+use history::Fault::{Cut, Impair};
+use history::internal::Fault;
+use history::{History, NodeId, Phase, Time};
+use nemesis::internal::Action;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How far other delays and election timeouts can move an anomaly.
+const TOLERANCE: Duration = Duration::from_secs(1);
+
+/// When and where an anomaly has occurred.
+pub struct Occurrence {
+    /// The result of [`time_of`].
+    pub time: Option<Duration>,
+    /// The nodes that have served its operations, or that its explanation names.
+    pub nodes: Vec<NodeId>,
+}
+
+/// Returns the time of the last event of an anomaly in the main phase, since the beginning of that phase.
+pub fn time_of(anomaly: &Anomaly, history: &History) -> Option<Duration> {
+    let (begin, end) = (history.began(Phase::Main)?, history.began(Phase::Final).unwrap_or(Time::NEVER));
+    let mut times = anomaly.events.iter().filter_map(|it| Some(history.entries().get(*it)?.time));
+    Some(times.rfind(|time| *time < end)?.since(begin))
+}
+
+impl Occurrence {
+    /// Returns whether the run of a candidate, whose anomaly has this time and these nodes, repeats the occurrence. Nodes that its
+    /// faults treat alike can stand for each other.
+    pub fn is_repeated(
+        &self,
+        candidate: &Candidate,
+        time: Option<Duration>,
+        nodes: impl FnOnce() -> Vec<NodeId>,
+    ) -> bool {
+        let faults = Vec::from_iter(candidate.faults.iter().filter_map(|step| match &step.action {
+            Action::Exact(fault) if !fault.is_repair() => Some(fault),
+            _ => None,
+        }));
+        let exposures = |nodes: &[NodeId]| {
+            BTreeSet::from_iter(nodes.iter().map(|node| Vec::from_iter(faults.iter().map(|it| exposure(it, *node)))))
+        };
+
+        let is_near = |(own, other): (Duration, Duration)| own.abs_diff(other + candidate.skipped) <= TOLERANCE;
+        faults.is_empty() || self.time.zip(time).is_none_or(is_near) && exposures(&self.nodes) == exposures(&nodes())
+    }
+}
+
+/// Returns how much of a fault a node gets. The number of its links tells the sides of a partition apart.
+fn exposure(fault: &Fault, node: NodeId) -> usize {
+    match fault {
+        Fault::Basic(Cut { links, .. } | Impair { links, .. }) => {
+            links.iter().filter(|link| link.ends().iter().any(|end| end.node() == Some(node))).count()
+        }
+        _ => fault.victims().contains(&node).into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nemesis::internal::Step;
+
+    #[test]
+    fn an_anomaly_on_a_victim_or_at_another_time_is_another_occurrence() {
+        let seconds = Duration::from_secs;
+        let recorded = Occurrence { time: Some(seconds(24)), nodes: vec![NodeId(2), NodeId(4)] };
+        let kill = Step::exact(Time::ZERO, history::Fault::Kill { nodes: vec![NodeId(3)] }.into());
+        let candidate = Candidate { faults: vec![kill], skipped: seconds(20), ..Candidate::default() };
+        let repeats = |time, nodes: [u16; 2]| {
+            recorded.is_repeated(&candidate, Some(seconds(time)), || nodes.map(NodeId).into())
+        };
+        assert_eq!([repeats(4, [1, 2]), repeats(4, [3, 2]), repeats(1, [2, 4])], [true, false, false]);
+    }
+}
