@@ -1,7 +1,7 @@
 //! Finds the faults of a run without which its anomaly disappears.
 
-use super::trials::Effort;
 use super::occurrence::{self, Occurrence};
+use super::trials::Effort;
 use super::{Limits, Shrinker, passes};
 use crate::backends::Cost;
 use crate::check::analyze::Analysis;
@@ -103,16 +103,16 @@ impl Failed<'_> {
             shrinker.apply(passes::ONLY_FAULTS);
         }
 
+        if shrinker.trials.is_over() {
+            return None;
+        }
+        shrinker.apply(passes::LAST_FAULTS);
+
         let begin = self.history.began(Phase::Main)? + shrinker.best.skipped;
         let faults = shrinker.best.faults.iter().filter(|step| !step.action.is_repair());
         let requested = faults.map(|step| self.request_of(step, begin)).collect::<Option<_>>()?;
         let checkers::Anomaly { name: anomaly, events, .. } = anomaly.clone();
-        (!shrinker.trials.is_over()).then_some(NeededFaults {
-            requested,
-            anomaly,
-            events,
-            runs: shrinker.trials.runs,
-        })
+        Some(NeededFaults { requested, anomaly, events, runs: shrinker.trials.runs })
     }
 
     /// Returns when this run has requested the fault of a step, in a candidate that begins at the time `begin` of this run.

@@ -95,6 +95,13 @@ pub const ONLY_FAULTS: &[Stage] = &[
     always(Effort::Usual, &[FAULTS]),
 ];
 
+/// The stage that follows those. A fault may have stayed only because it chooses the right leader, which other seeds do too.
+pub const LAST_FAULTS: &[Stage] = &[Stage {
+    effort: Effort::Stubborn,
+    passes: &[FAULTS],
+    is_needed: |it| (2..=READABLE.1).contains(&it.size().1),
+}];
+
 /// Leaves out every second operation.
 fn halve(candidate: &mut Candidate) {
     candidate.operations.main = candidate.operations.main.iter().step_by(2).cloned().collect();
