@@ -31,7 +31,19 @@ const KEYS: KeyUse = KeyUse { calls: 1000, unknowns: u32::MAX, ..KeyUse::DEFAULT
 
 const MIX: [WeightedCall; 1] = [(1, |key, inputs| Call::Add { key, value: inputs.element() })];
 
-fn make(settings: &Settings, _level: &str, rng: Rng) -> Generators {
-    let main = main_phase(Mix(&MIX), Keys::new(settings.key_use(KEYS)), settings, &rng);
+/// Reads show which faults an element has survived. Only those of a single node do, because a replica may lag.
+const WITH_READS: [WeightedCall; 2] = [
+    MIX[0],
+    (
+        1,
+        |key, inputs| {
+            if inputs.context.nodes.len() == 1 { Call::Elements { key } } else { MIX[0].1(key, inputs) }
+        },
+    ),
+];
+
+fn make(settings: &Settings, level: &str, rng: Rng) -> Generators {
+    let mix = if LOSSES.iter().any(|(name, _)| *name == level) { Mix(&WITH_READS) } else { Mix(&MIX) };
+    let main = main_phase(mix, Keys::new(settings.key_use(KEYS)), settings, &rng);
     (main, read_until_agreed(|key| Call::Elements { key }))
 }

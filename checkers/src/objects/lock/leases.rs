@@ -166,7 +166,7 @@ impl Overlap {
 /// Returns the times of clock faults, each from before the fault until after its repair.
 fn skewed(history: &History) -> Vec<(Time, Time)> {
     let spans = fault_spans(history);
-    let skews = spans.iter().filter(|span| matches!(span.fault, Fault::Skew { .. }));
+    let skews = spans.iter().filter(|span| !span.is_skipped() && matches!(span.fault, Fault::Skew { .. }));
     skews.map(|span| (history.entries()[span.requested_at].time, span.effects_end(history))).collect()
 }
 

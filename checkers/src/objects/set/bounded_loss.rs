@@ -1,10 +1,14 @@
 //! Checks a set of a system that syncs only now and then: it may lose what it has acknowledged shortly before it was stopped.
 
-use crate::{Budget, Checker, FinalSet, Report};
-use history::{Event, Fault, History, Injection, Time};
+use crate::{Budget, Checker, FaultSpan, FinalSet, Report, fault_spans};
+use history::{Fault, History, Time};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Like [`FinalSet`], but allows the loss of elements that were acknowledged at most this long before a kill or a power cut.
+///
+/// The time in which the victim was down or paused does not count, since it could not sync. If the system is a single node, a fault
+/// does not excuse an element that a later read has still returned. With replicas, another node may have had the element then.
 #[derive(Debug, Clone, Copy)]
 pub struct BoundedLoss(pub Duration);
 
@@ -14,39 +18,111 @@ impl Checker for BoundedLoss {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        // A fault takes effect between its request and its result. An acknowledgement may still be on its way then.
-        let (mut stops, mut open) = (Vec::new(), Vec::new());
-        for entry in history.entries() {
-            match &entry.event {
-                Event::Inject(fault) if matches!(**fault, Fault::Kill { .. } | Fault::Crash { .. }) => {
-                    open.push((fault, entry.time))
-                }
-                Event::Injected { fault, result } => {
-                    let requested =
-                        open.iter().position(|(other, _)| *other == fault).map(|at| open.remove(at).1);
-                    stops.extend(
-                        requested
-                            .filter(|_| !matches!(**result, Injection::Skipped(_)))
-                            .map(|begin| (begin, entry.time)),
-                    );
-                }
-                _ => {}
-            }
-        }
-        stops.extend(open.into_iter().map(|(_, begin)| (begin, Time::NEVER)));
+        let mut halts = fault_spans(history);
+        halts.retain(|it| {
+            !it.is_skipped()
+                && (can_lose(it) || matches!(it.fault, Fault::Pause { .. } | Fault::Terminate { .. }))
+        });
+        halts.sort_by_key(|it| it.requested_at);
+        let nodes = history.ops().map(|op| op.node).chain(halts.iter().flat_map(|it| it.fault.victims()));
+        let is_single = BTreeSet::from_iter(nodes).len() == 1;
 
-        let time = |event: usize| history.entries()[event].time;
-        FinalSet.check_with(history, &|called, acked| {
-            stops.iter().any(|(begin, end)| *begin <= time(acked) + self.0 && time(called) <= *end)
+        // A fault takes effect between its request and its result. An acknowledgement may still be on its way then.
+        FinalSet.check_with(history, &|called, acked, last_seen| {
+            let existed = if is_single { last_seen().unwrap_or(called).max(called) } else { called };
+            let mut later =
+                halts.iter().filter(|it| can_lose(it) && it.result.is_none_or(|(end, _)| existed < end));
+            later.any(|stop| running_time(history, &halts, history.entries()[acked].time, stop) <= self.0)
         })
     }
+}
+
+fn can_lose(span: &FaultSpan<'_>) -> bool {
+    matches!(span.fault, Fault::Kill { .. } | Fault::Crash { .. })
+}
+
+/// Returns how long all victims of a stop have certainly run between the time `from` and that stop, which is one of the `halts`.
+fn running_time(
+    history: &History,
+    halts: &[FaultSpan<'_>],
+    mut from: Time,
+    stop: &FaultSpan<'_>,
+) -> Duration {
+    let (victims, mut running) = (stop.fault.victims(), Duration::ZERO);
+    for halt in halts.iter().take_while(|it| it.requested_at <= stop.requested_at) {
+        if halt.fault.victims().iter().any(|it| victims.contains(it)) {
+            running += history.entries()[halt.requested_at].time.since(from);
+            from = from.max(halt.repaired_at(history));
+        }
+    }
+    running
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::Verdict;
-    use history::{Call, Evidence, Key, NodeId, Outcome, ProcessId, Reply, Value};
+    use history::{Call, Event, Evidence, Injection, Key, NodeId, Outcome, ProcessId, Reply, Value};
+
+    /// Returns the history in which an element is added, these steps follow, and a last read lacks it. The steps are a second of
+    /// running (`t`), a read that returns it (`r`), and five seconds of a kill (`k`), a power cut (`c`) or a pause (`p`).
+    fn losing(steps: &[char]) -> History {
+        let (process, node, key, nodes) = (ProcessId(0), NodeId(1), Key(0), || vec![NodeId(1)]);
+        let op = |call, reply| {
+            [Event::Invoke { process, node, call }, Event::Complete { process, outcome: Outcome::Ok(reply) }]
+        };
+        let fault = |it: Fault| {
+            let result = Box::new(Injection::Installed(Evidence(String::new())));
+            [Event::Inject(it.clone().into()), Event::Injected { fault: it.into(), result }]
+        };
+        let (mut history, mut now) = (History::new(), Time::ZERO);
+        let mut add = |seconds, events: &[Event]| {
+            now = now + Duration::from_secs(seconds);
+            events.iter().for_each(|event| history.push(now, event.clone()).unwrap());
+        };
+
+        add(0, &op(Call::Add { key, value: Value(7) }, Reply::Done));
+        for step in steps {
+            match step {
+                't' => add(1, &[]),
+                'r' => add(0, &op(Call::Elements { key }, Reply::List(vec![Value(7)]))),
+                'p' => add(0, &fault(Fault::Pause { nodes: nodes() })),
+                'k' => add(0, &fault(Fault::Kill { nodes: nodes() })),
+                _ => add(0, &fault(Fault::Crash { nodes: nodes(), unsynced: None })),
+            }
+            match step {
+                'p' => add(5, &fault(Fault::Resume { nodes: nodes() })),
+                'k' | 'c' => add(5, &fault(Fault::Start { nodes: nodes() })),
+                _ => {}
+            }
+        }
+        add(0, &op(Call::Elements { key }, Reply::List(Vec::new())));
+        history
+    }
+
+    /// Tries all that a store can do which syncs an element when it has run for more than a second with it.
+    fn can_end_without(steps: &[char], age: u32, has: bool) -> bool {
+        match steps.split_first() {
+            None => !has,
+            Some(('t', rest)) => can_end_without(rest, age + 1, has),
+            Some(('r', rest)) => has && can_end_without(rest, age, has),
+            Some((step, rest)) => {
+                can_end_without(rest, age, has)
+                    || *step != 'p' && age <= 1 && can_end_without(rest, age, false)
+            }
+        }
+    }
+
+    #[test]
+    fn a_loss_is_excused_exactly_if_a_store_with_that_promise_can_have_it() {
+        for number in 0..5_usize.pow(5) {
+            let steps = Vec::from_iter(
+                (0..5).map(|place| ['t', 'r', 'k', 'c', 'p'][number / 5_usize.pow(place) % 5]),
+            );
+            let report = BoundedLoss(Duration::from_secs(1)).check(&losing(&steps), &Budget::default());
+            assert_eq!(report.verdict == Verdict::Valid, can_end_without(&steps, 0, true), "{steps:?}");
+        }
+    }
 
     #[test]
     fn only_what_was_acknowledged_shortly_before_a_stop_may_be_lost() {

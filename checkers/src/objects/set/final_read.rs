@@ -43,12 +43,13 @@ impl Checker for FinalSet {
     }
 
     fn check(&self, history: &History, _: &Budget) -> Report {
-        self.check_with(history, &|_, _| false)
+        self.check_with(history, &|_, _, _| false)
     }
 }
 
-/// Whether an element may be lost, given the events of its call and its acknowledgement.
-type MayBeLost<'m> = &'m dyn Fn(usize, usize) -> bool;
+/// Whether an element may be lost, given the events of its call and its acknowledgement. The function returns the call of the last
+/// read that has still seen the effect of this addition.
+type MayBeLost<'m> = &'m dyn Fn(usize, usize, &dyn Fn() -> Option<usize>) -> bool;
 
 impl FinalSet {
     pub(super) fn check_with(self, history: &History, may_be_lost: MayBeLost<'_>) -> Report {
@@ -114,7 +115,12 @@ fn check(
 
         let lacking = judged.iter().find(|(read, seen)| acked < read.invoked && !seen.contains(value));
         let Some((read, seen)) = lacking else { continue };
-        if may_be_lost(called, acked) {
+        let last_seen = || {
+            let is_unique = ops.iter().filter(|op| *op.call == Call::Add { key, value: *value }).count() == 1;
+            let seeing = set_reads.iter().filter(|it| is_unique && it.returned_values.contains(value));
+            seeing.map(|it| it.invoked).max()
+        };
+        if may_be_lost(called, acked, &last_seen) {
             counts.excused += 1;
             continue;
         }

@@ -6,7 +6,7 @@ use super::{finding, look, undecided};
 use crate::spec::rules::{Check, Method};
 use checkers::{Report, fault_spans};
 use cluster::{Cluster, HarnessError};
-use history::{Event, History, NodeId};
+use history::{History, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -84,11 +84,9 @@ impl ReplicaCheck {
         }
 
         // A node may refuse to work with damaged files.
-        let damaged = |event: &Event| match event {
-            Event::Inject(fault) if fault.as_damage().is_some() => fault.victims(),
-            _ => Vec::new(),
-        };
-        let damaged = BTreeSet::from_iter(history.entries().iter().flat_map(|entry| damaged(&entry.event)));
+        let damage =
+            fault_spans(history).into_iter().filter(|it| !it.is_skipped() && it.fault.as_damage().is_some());
+        let damaged = BTreeSet::from_iter(damage.flat_map(|it| it.fault.victims()));
         let Reading { states, absent, error } = self.await_agreement(cluster, &damaged, check.within, stop);
 
         let seconds = check.within.as_secs();
