@@ -34,7 +34,7 @@ pub fn choose(
     // The entry points of stock images do not survive this, which their users cannot change.
     let is_of_search = is_server
         && is_simulated
-        && spec.swarm
+        && (spec.swarm || spec.survey.is_some())
         && !spec.strikes.is_empty()
         && system.application().compose.is_none();
     let mut draws = rng.split("kill at the first start");

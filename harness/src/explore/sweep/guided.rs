@@ -81,6 +81,7 @@ impl Guidance {
         let (explored, mut strikes) = (ended.explored.take(), aim.strikes.clone());
         strikes.retain(|strike| explored.as_ref().is_none_or(|it| it.hits.contains(strike)));
         strikes.extend(strikes.is_empty().then(|| NONE.to_owned()));
+        let has_killed_first_start = explored.as_ref().is_some_and(|it| it.survey.first_start.is_some());
 
         let weight = system.and_then(|system| scenario::of(&system)?.weight);
         let seconds = begun.elapsed().as_secs_f64() / weight.map_or(1.0, |it| it.get().into());
@@ -99,6 +100,7 @@ impl Guidance {
         Ok(TestLine {
             strikes: if line.verdict == Conclusion::Valid { Vec::new() } else { strikes },
             baseline: baseline.filter(|_| line.verdict != Conclusion::Valid),
+            has_killed_first_start,
             learned,
             ..line
         })

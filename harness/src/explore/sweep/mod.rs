@@ -407,6 +407,7 @@ fn result_line(test: &[String], spec: TestSpec, ended: Ended, time: Duration) ->
         strikes: Vec::new(),
         learned: Vec::new(),
         baseline: None,
+        has_killed_first_start: false,
     }
 }
 

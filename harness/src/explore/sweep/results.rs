@@ -47,6 +47,9 @@ pub struct TestLine {
     /// The same for `--suite-baseline`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<String>,
+    /// Whether a search has killed a node during its first start, which the words of the test do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_killed_first_start: bool,
     /// What the search has learned from it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub learned: Vec<Record>,
@@ -98,6 +101,7 @@ impl TestLine {
             strikes: Vec::new(),
             learned: Vec::new(),
             baseline: None,
+            has_killed_first_start: false,
         }
     }
 
@@ -308,7 +312,9 @@ pub fn reproduce_command(runs: &[&TestLine]) -> String {
     const SHORT_LIST: usize = 3;
     let TestLine { test, strikes, subject, run, .. } = runs[0];
     let mut words = match (run, subject.seed.filter(|_| !strikes.is_empty())) {
-        (Some(run), _) if strikes.len() > SHORT_LIST || runs[0].baseline.is_some() => {
+        (Some(run), _)
+            if strikes.len() > SHORT_LIST || runs[0].baseline.is_some() || runs[0].has_killed_first_start =>
+        {
             vec!["replay".to_owned(), run.display().to_string()]
         }
         (_, Some(seed)) => [
