@@ -29,8 +29,8 @@ pub fn reports(
 
     let why = match todays_checks(run, test, trusted) {
         // Most runs have no checks, and many have no definition. One that had none may have some today, though.
-        Err(_) if recorded.is_empty() => return Vec::new(),
-        Ok((_, checks)) if checks.is_empty() => return Vec::new(),
+        Err(_) if recorded.is_empty() => return rules::stored(run, &[], history),
+        Ok((_, checks)) if checks.is_empty() => return rules::stored(run, &[], history),
         Err(why) => why,
         Ok(_) if masking::has_changed_evidence(run) => {
             "secrets were masked in its history or its logs after they were checked".to_owned()

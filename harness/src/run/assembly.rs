@@ -253,6 +253,22 @@ impl Assembly {
         }
     }
 
+    fn config(&self, faults: &PlannedFaults) -> RunConfig {
+        let spec = &self.test.spec;
+        // Virtual time costs next to nothing.
+        let patience = if spec.on.properties().is_simulated { 10 } else { 1 };
+        let start_seconds =
+            if let SystemSpec::Defined(it) = &self.system { it.cluster.start_seconds } else { None };
+        RunConfig {
+            concurrency: self.concurrency,
+            time: spec.time_limit.max(faults.end_of_moved()),
+            timeout: spec.timeout(),
+            heal: (patience * Duration::from_secs(15)).max(Duration::from_secs(start_seconds.unwrap_or(0))),
+            finale: patience * Duration::from_secs(60),
+            healing: !spec.no_heal,
+        }
+    }
+
     /// Runs all phases on a cluster that has started.
     ///
     /// # Errors
@@ -278,18 +294,7 @@ impl Assembly {
         } = recording;
         let (spec, rng) = (&self.test.spec, Rng::new(self.seed).split("nemesis"));
 
-        // Virtual time costs next to nothing.
-        let patience = if spec.on.properties().is_simulated { 10 } else { 1 };
-        let start_seconds =
-            if let SystemSpec::Defined(it) = &self.system { it.cluster.start_seconds } else { None };
-        let config = RunConfig {
-            concurrency: self.concurrency,
-            time: spec.time_limit.max(faults.end_of_moved()),
-            timeout: spec.timeout(),
-            heal: (patience * Duration::from_secs(15)).max(Duration::from_secs(start_seconds.unwrap_or(0))),
-            finale: patience * Duration::from_secs(60),
-            healing: !spec.no_heal,
-        };
+        let config = self.config(faults);
 
         let own = spec.branch.iter().map(|branch| (Time::ZERO + branch.at, Some(branch.seed)));
         let due: Vec<_> = own.chain(copied_at.map(|time| (time, None))).collect();
@@ -312,6 +317,7 @@ impl Assembly {
             extension.needs_faults = spec.strikes.is_empty() && !(faults.optional && faults.follows_requests);
         }
 
+        let recovery = self.patience().unwrap_or_default();
         if spec.survey == Some(Depth::All) {
             self.places.survey_messages(cluster);
         }
@@ -327,7 +333,7 @@ impl Assembly {
         let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
         let run =
             run.awaiting(progress.map(|checks| checks.with_given_operations(spec.operations.is_some())));
-        let run = run.patient(spec.late_answers.unwrap_or_default(), faults.order);
+        let run = run.patient(spec.late_answers.unwrap_or_default(), faults.order, recovery);
         let summary = run.branching_at(branch_points).extended_by(extension.as_mut()).kept_in(history).run();
 
         let added = extension.map(|extension| extension.steps).filter(|steps| !steps.is_empty());

@@ -117,6 +117,8 @@ pub struct Run<'r, W: Write> {
     may_postpone: bool,
     late: LateCalls,
     pace: Option<Pace>,
+    /// How long the final phase waits for its first success.
+    recovery: Duration,
     places: Option<&'r mut Places>,
     /// How the calls of each kind have ended.
     outcomes: BTreeMap<CallName, OutcomeCount>,
@@ -195,6 +197,7 @@ impl<'r, W: Write> Run<'r, W> {
             may_postpone: false,
             late: LateCalls::default(),
             pace: None,
+            recovery: Duration::ZERO,
             places: None,
             installed: BTreeSet::new(),
             violated: false,
@@ -252,11 +255,11 @@ impl<'r, W: Write> Run<'r, W> {
     }
 
     /// Keeps calls of the main phase open for `late_answers` after their timeout. If the order is paced, faults wait until the system has
-    /// recovered.
-    pub(super) fn patient(self, late_answers: Duration, order: Order) -> Run<'r, W> {
+    /// recovered. The final reads wait for that for the time `recovery`.
+    pub(super) fn patient(self, late_answers: Duration, order: Order, recovery: Duration) -> Run<'r, W> {
         let has_replicas = !order.sparse && self.cluster.nodes().len() > 1;
         let pace = order.paced.then(|| Pace::new(self.config.heal, has_replicas));
-        Run { late: LateCalls::new(late_answers), pace, ..self }
+        Run { late: LateCalls::new(late_answers), pace, recovery, ..self }
     }
 
     /// Sets how clients choose the node for an operation.
@@ -298,9 +301,7 @@ impl<'r, W: Write> Run<'r, W> {
         self.await_last_faults()?;
 
         if self.goes_on(Phase::Final) {
-            self.enter(Phase::Final)?;
-            let now = self.cluster.now();
-            self.run_phase(Phase::Final, None, now + self.config.finale)?;
+            self.final_phase()?;
         }
         self.drain()?;
 
@@ -344,6 +345,33 @@ impl<'r, W: Write> Run<'r, W> {
         }
         self.progress = None;
         Ok(())
+    }
+
+    /// Makes the final reads. While none has succeeded they get growing pauses, so that their attempts outlast a slow recovery.
+    fn final_phase(&mut self) -> Result<(), HarnessError> {
+        self.enter(Phase::Final)?;
+        let (begin, calls, successes) = (self.cluster.now(), self.tally.calls, self.tally.ok);
+        let mut end = begin + self.config.finale;
+
+        let is_patient =
+            !self.injected.is_empty() && !self.has_lost_node && !workloads::api::is_api(self.workload);
+        let mut made = calls;
+        while is_patient && self.cluster.now() < begin + self.recovery && self.goes_on(Phase::Final) {
+            let attempt = if made == calls { 30 * POLL_INTERVAL } else { POLL_INTERVAL };
+            self.run_phase(Phase::Final, None, self.cluster.now() + attempt)?;
+            let pause = self.cluster.now().since(begin);
+            let (has_called, next) =
+                (self.tally.calls > made, self.cluster.now() + pause.min(self.recovery / 5));
+            while has_called && self.tally.ok == successes && self.cluster.now() < next && !self.stopped() {
+                self.receive_events(next)?;
+                end = self.cluster.now() + self.config.finale;
+            }
+            if self.tally.ok > successes || !has_called && self.idle() {
+                break;
+            }
+            made = self.tally.calls;
+        }
+        self.run_phase(Phase::Final, None, end)
     }
 
     /// Repairs all faults, and lets the clients go on until each node has shown its work or its time is over.

@@ -16,6 +16,7 @@ mod online_check;
 mod pace;
 pub(crate) mod places;
 mod prepared;
+mod recovery;
 mod request;
 mod result;
 mod suite;

@@ -227,6 +227,7 @@ impl PreparedTest {
         let (mut history, torn) = self.read_history()?;
         let mut own = self.check_rules(&history, stop);
         self.set_aside_leftovers(&mut own, &history, reporter, stop);
+        self.set_aside_usual_retries(&mut own, reporter, stop);
         mask_reports(&mut own, &self.secrets);
         let torn = self.store_checks(&own, &file, &mut history, reporter).or(torn);
         if self.mask_secrets(reporter) && self.overflow().is_none() {
@@ -324,7 +325,7 @@ impl PreparedTest {
         let (SystemSpec::Defined(definition), checks @ [_, ..]) =
             (&self.assembly.system, &self.assembly.checks[..])
         else {
-            return Vec::new();
+            return rules::stored(&self.run_directory, &[], history);
         };
 
         let budget = Budget::new(self.spec().time_budget, analyze::memory_limit_of_run());
@@ -355,11 +356,11 @@ impl PreparedTest {
     fn finish_checks(
         &mut self,
         checks: LiveChecks,
-        cluster: &dyn Cluster,
+        cluster: &mut dyn Cluster,
         end: &EndReason,
         stop: &AtomicBool,
     ) -> Result<bool, HarnessError> {
-        if checks.is_empty() {
+        if checks.is_empty() && !self.assembly.checks_recovery() {
             return Ok(false);
         }
         let (history, _) = self.read_history()?;
@@ -368,10 +369,15 @@ impl PreparedTest {
             _ => Some("the run ended early"),
         };
         let finish = || checks.finish(&history, obstacle, cluster, stop);
-        let reports = with_nodes(&self.assembly.application.nodes, finish);
+        let mut reports = with_nodes(&self.assembly.application.nodes, finish);
 
         let is_violated = reports.iter().any(|report| report.verdict == Verdict::Invalid);
-        if self.run_directory.write_json(CHECKS_FILE, &reports).is_err() {
+        if obstacle.is_none() && !is_violated {
+            reports.extend(with_nodes(&self.assembly.application.nodes, || {
+                self.check_recovery(&history, cluster, stop)
+            }));
+        }
+        if !reports.is_empty() && self.run_directory.write_json(CHECKS_FILE, &reports).is_err() {
             self.unstored_reports = reports;
         }
         Ok(is_violated)

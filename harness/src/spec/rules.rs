@@ -180,6 +180,26 @@ pub(super) fn duration(key: &str, value: Option<&toml::Value>, usual: Duration) 
 }
 
 impl Check {
+    /// Returns a check that no definition has written.
+    fn implied(name: &str, method: Method, command: &[String]) -> Check {
+        Check {
+            name: name.to_owned(),
+            place: IMPLIED.to_owned(),
+            workload: None,
+            method,
+            command: command.to_vec(),
+            timeout: LONG_TIMEOUT,
+            within: WITHIN,
+            environment: Vec::new(),
+            suite: SuiteOptions::default(),
+            expects_recovery: false,
+            in_service: None,
+            time_limit: Duration::ZERO,
+            fails_fast: false,
+            has_optional_faults: false,
+        }
+    }
+
     fn of(section: &CheckSection, definition: &Description) -> Result<Check, String> {
         let (method, command) = method(section, definition)?;
         let is_short = matches!(
@@ -189,20 +209,11 @@ impl Check {
         let usual_timeout = if is_short { TIMEOUT } else { LONG_TIMEOUT };
 
         let check = Check {
-            environment: Vec::new(),
-            suite: SuiteOptions::default(),
-            expects_recovery: false,
-            in_service: None,
-            time_limit: Duration::ZERO,
-            fails_fast: false,
-            has_optional_faults: false,
-            name: section.name.get_ref().trim().to_owned(),
             place: format!("line {} of the definition", definition.line_of(&section.name)),
             workload: section.workload.as_deref().map(typed::name),
             timeout: duration("timeout", section.timeout.as_ref(), usual_timeout)?,
             within: duration("within", section.within.as_ref(), WITHIN)?,
-            method,
-            command,
+            ..Check::implied(section.name.get_ref().trim(), method, &command)
         };
         check.validate(definition).map(|()| check)
     }
@@ -371,24 +382,12 @@ impl Rules {
     /// Returns the checks of a test with this workload: those of the definition, and the command of the test.
     pub fn checks_of(self, spec: &TestSpec, workload: &str) -> Vec<Check> {
         let implied = |name: &str, method, command: &[String]| Check {
-            environment: Vec::new(),
-            suite: SuiteOptions::default(),
-            expects_recovery: false,
-            in_service: None,
-            time_limit: Duration::ZERO,
-            fails_fast: false,
-            has_optional_faults: false,
-            name: name.to_owned(),
-            place: IMPLIED.to_owned(),
-            workload: None,
-            method,
-            command: command.to_vec(),
             timeout: if spec.steps.is_empty() {
                 LONG_TIMEOUT.max(spec.time_limit.saturating_mul(2))
             } else {
                 LONG_TIMEOUT
             },
-            within: WITHIN,
+            ..Check::implied(name, method, command)
         };
         let mut checks = Vec::from_iter(self.checks.into_iter().filter(|check| check.applies_to(workload)));
         if !spec.command.is_empty() {

@@ -1,6 +1,6 @@
 //! Reads the logs of nodes and the events of their pods for the report page, with the time of each line on the clock of the history.
 
-pub(super) mod sizes;
+pub(crate) mod sizes;
 
 use super::files;
 use history::{NodeId, Time};

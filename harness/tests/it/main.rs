@@ -51,6 +51,7 @@ mod primary_backup;
 mod protocols;
 mod races;
 mod readings;
+mod recovery;
 mod regressions;
 mod released_files;
 mod remote_engines;

@@ -131,9 +131,11 @@ fn a_stale_read_of_an_isolated_leader_is_not_blamed_on_a_kill_that_could_cause_a
     assert!(diagram.contains("cut "), "{diagram}");
 
     // A busy machine may end the search early. The page then calls its faults nearby ones.
-    let (needed, verdict) = (project.path("store/latest/needed-faults.json"), project.path("store/latest/verdict.json"));
+    let (needed, verdict) =
+        (project.path("store/latest/needed-faults.json"), project.path("store/latest/verdict.json"));
     if needed.exists() {
-        let (needed, mut faults) = (json_file(&needed), json_file(&verdict)["faults"].as_array().unwrap().clone());
+        let (needed, mut faults) =
+            (json_file(&needed), json_file(&verdict)["faults"].as_array().unwrap().clone());
         faults.retain(|it| needed["requested"].as_array().unwrap().contains(&it["at"]));
         assert_eq!(Vec::from_iter(faults.iter().map(|it| &it["kind"])), ["partition"]);
     }

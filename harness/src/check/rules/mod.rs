@@ -13,6 +13,7 @@ mod look;
 mod model;
 mod operations;
 pub mod progress;
+pub mod recovery;
 mod replicas;
 mod suite;
 mod test_commands;
@@ -55,10 +56,11 @@ struct StoredAnomaly {
     events: Vec<usize>,
 }
 
-/// Returns the stored report of each check with one of these `names`. It is unknown if the run has none.
+/// Returns the stored report of each check with one of these `names`. It is unknown if the run has none. The report of
+/// [`recovery`] follows, if there is one.
 pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Report> {
     let read = || serde_json::from_slice(&files::optional(files::read(&run.path, CHECKS_FILE))?).ok();
-    let stored: Vec<StoredReport> = (!names.is_empty()).then(read).flatten().unwrap_or_default();
+    let stored: Vec<StoredReport> = read().unwrap_or_default();
     let report = |name: &String| {
         let Some(StoredReport { verdict, summary, anomalies, .. }) =
             stored.iter().find(|it| it.checker == *name)
@@ -78,7 +80,9 @@ pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Re
             ..Report::unknown(name, summary)
         }
     };
-    names.iter().map(report).collect()
+    let implied =
+        stored.iter().map(|it| &it.checker).filter(|it| *it == recovery::NAME && !names.contains(it));
+    names.iter().chain(implied).map(report).collect()
 }
 
 /// Returns the report of each check: runs those that do not need the system, and reads the others from the run directory.
@@ -142,7 +146,9 @@ pub fn conclude(
             }
         }
     };
-    let reports = checks.iter().zip(stored(run, &names, history));
+    let mut stored = stored(run, &names, history);
+    let implied = stored.split_off(names.len());
+    let reports = checks.iter().zip(stored);
     let has_faults = history.entries().iter().any(|entry| matches!(entry.event, history::Event::Inject(_)));
     let reports = reports.map(|(check, stored)| {
         let mut report = report((check, stored)).unwrap_or_else(|why| undecided(check, &why));
@@ -151,7 +157,7 @@ pub fn conclude(
         }
         report
     });
-    with_nodes(&definition.application().roles.names(), || reports.collect())
+    with_nodes(&definition.application().roles.names(), || reports.chain(implied).collect())
 }
 
 /// Returns whether a command may rely on the end of a run: on final reads, on repairs, or on files that the nodes were still writing.

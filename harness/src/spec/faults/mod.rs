@@ -4,6 +4,7 @@
 //! supports, a [`FaultPlanner`] draws the [`PlannedFaults`].
 
 mod planned;
+pub(crate) mod promise;
 mod requested;
 pub mod steps;
 pub mod strikes;

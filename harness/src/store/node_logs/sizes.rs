@@ -58,6 +58,11 @@ impl LogSizes {
         LogSizes(text.lines().filter_map(row).collect())
     }
 
+    /// Returns the last size that was recorded until a time.
+    pub fn at(&self, time: Time) -> u64 {
+        self.0.iter().rfind(|(recorded, _)| *recorded <= time).map_or(0, |(_, size)| *size)
+    }
+
     /// Returns when the byte at this offset was first seen. What came after the last size has the time of that.
     pub fn time_of(&self, offset: u64) -> Option<Time> {
         let first = self.0.partition_point(|(_, size)| *size <= offset);

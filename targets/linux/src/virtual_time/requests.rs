@@ -163,6 +163,8 @@ pub enum Request {
     PauseThread(Host),
     /// Returns the paused thread of a machine: [`Answer::Thread`].
     PausedThread(Host),
+    /// Returns where the threads of a machine wait: [`Answer::Waits`].
+    Waits(Host),
     /// Lets all paused threads go on: [`Answer::Count`].
     ResumeThreads,
     /// Returns what the connections have carried so far: [`Answer::Services`].
@@ -197,6 +199,8 @@ pub enum Answer {
     Moments(Vec<Duration>),
     /// A thread, if there is one.
     Thread(Option<PausedThread>),
+    /// A line for each place at which threads wait.
+    Waits(Vec<String>),
     /// The traffic of each caller with each port.
     Services(Vec<ServiceTraffic>),
     /// The requests or connections that a fault has affected.

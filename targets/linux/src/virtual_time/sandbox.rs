@@ -1,6 +1,7 @@
 //! One program in virtual time: runs its threads in turn, and moves its input and output.
 
 use super::calls::Machine;
+use super::places::Places;
 use super::requests::PausedThread;
 use super::schedule::Scheduler;
 use super::schedule::descriptors::Watched;
@@ -12,6 +13,7 @@ use super::trace::tracer::Tracer;
 use super::turn::{PAUSE, Turn};
 use super::{Clocks, Output, State, table};
 use history::Rng;
+use std::collections::BTreeMap;
 use std::io::PipeReader;
 use std::rc::Rc;
 
@@ -198,6 +200,25 @@ impl Sandbox {
         let thread = self.scheduler.threads.iter().find(|thread| thread.is_paused)?;
         let name = thread.tracee.file("comm").trim_end().to_owned();
         Some(PausedThread { id: thread.id, name, call: table::name(thread.call?.number()) })
+    }
+
+    /// Describes where its threads wait. Those that wait without a timeout come first, since a deadlock is among them.
+    pub(super) fn waits(&self) -> Vec<String> {
+        const MAX_LINES: usize = 12;
+        // These places have no ambushes, and so set no breakpoints.
+        let (mut places, mut programs, mut counts) = (Places::default(), BTreeMap::new(), BTreeMap::new());
+        for thread in &self.scheduler.threads {
+            let program = programs.entry(thread.leader.0).or_default();
+            places.prepare(program, thread.tracee, self.machine.host);
+            if let (Some(program), Some(call)) = (program, &thread.call)
+                && let Some(stack) = places.stack(program, thread.tracee, call)
+            {
+                let (name, call) = (thread.tracee.file("comm"), table::name(call.number()));
+                let line = format!("{}: {call}{stack}", name.trim_end());
+                *counts.entry((thread.deadline != super::NEVER, line)).or_insert(0) += 1;
+            }
+        }
+        counts.into_iter().take(MAX_LINES).map(|((_, line), count)| format!("{count} × {line}")).collect()
     }
 
     /// Lets the paused thread go on, and pauses no other. Returns whether one was paused.

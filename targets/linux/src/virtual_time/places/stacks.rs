@@ -2,6 +2,7 @@
 
 use super::{Places, Program, templates};
 use crate::virtual_time::code::{Frame, Origin};
+use crate::virtual_time::layout::PROGRAM;
 use crate::virtual_time::trace::system_call::SystemCall;
 use crate::virtual_time::trace::tracee::Tracee;
 use history::internal::Access;
@@ -34,6 +35,16 @@ impl Places {
                 None => subject.to_owned(),
             }
         })
+    }
+
+    /// Describes the innermost own functions on a stack; `None` if the program is Tribunal itself.
+    pub fn stack(&self, program: &Program, tracee: Tracee, call: &SystemCall) -> Option<String> {
+        let frame = |(image, function, address): (usize, usize, u64)| {
+            let image = &self.images[image].image;
+            format!(" in {} ({})", image.name_of(function), image.location(address))
+        };
+        (&*program.path != PROGRAM)
+            .then(|| self.callers(program, tracee, call).into_iter().map(frame).collect())
     }
 
     /// Returns the innermost own functions on a stack, each with its image before it and the address of its call after it.

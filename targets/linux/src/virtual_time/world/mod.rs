@@ -492,6 +492,10 @@ impl World {
             Request::PausedThread(host) => Answer::Thread(
                 self.hosts.get(&host).and_then(|state| state.sandbox.as_ref()?.paused_thread()),
             ),
+            Request::Waits(host) => {
+                let sandbox = self.hosts.get(&host).and_then(|state| state.sandbox.as_ref());
+                Answer::Waits(sandbox.map(Sandbox::waits).unwrap_or_default())
+            }
             Request::ResumeThreads => Answer::Count(self.resume_threads()),
             Request::Reseed(seed) => {
                 self.reseed(Rng::new(seed));

@@ -1,0 +1,185 @@
+//! Finds a system that never works again after its faults are repaired.
+//!
+//! This runs after the history has ended, so it changes no history. The end of the history and of the logs shows which [`Stall`]s are
+//! possible. In the simulator, where time does not depend on the load, these are then watched until they end or [`PATIENCE`] is over.
+
+mod logs;
+mod probes;
+
+use super::finding;
+use checkers::{Anomaly, Report, fault_spans};
+use cluster::Cluster;
+use history::{Event, History, NodeId, Phase};
+use linux::virtual_time::internal::{Answer, Request, is_inside};
+use logs::Log;
+use probes::{Prober, Service};
+use std::fmt::Write;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// The name of the report. Only runs that have not recovered have it.
+pub const NAME: &str = "the system recovers";
+/// How long a system may take, unless its nodes may take longer to start.
+pub const PATIENCE: Duration = Duration::from_secs(300);
+/// The first period for which a system is watched. Each further one is as long as all before it.
+const FIRST_PERIOD: Duration = Duration::from_secs(5);
+
+const ENDLESS_RETRIES: &str = "endless retries";
+const BEFORE_LINE: &str = " keeps logging:\n    ";
+/// The number of nodes whose logs and threads an anomaly shows.
+const SHOWN_NODES: usize = 3;
+
+/// One way in which a system does not work.
+enum Stall {
+    NotReady(NodeId),
+    Failing(Service),
+    /// The node reports the failures with these patterns again and again.
+    Retrying(NodeId, Vec<String>),
+}
+
+/// The check of one run, whose faults are all repaired.
+pub struct RecoveryCheck<'r> {
+    pub history: &'r History,
+    pub run: &'r Path,
+    /// How long to wait, or why waiting would prove nothing.
+    pub patience: Result<Duration, String>,
+    /// Whether no later check compares the data with the history.
+    pub may_write: bool,
+}
+
+impl RecoveryCheck<'_> {
+    /// Returns a report if the system does not work.
+    pub fn run(&self, cluster: &mut dyn Cluster, stop: &AtomicBool) -> Option<Report> {
+        // An exit has its own checker, and explains all that follows.
+        if self.history.entries().iter().any(|it| matches!(it.event, Event::Died { .. })) {
+            return None;
+        }
+        let patience = match &self.patience {
+            Ok(patience) => *patience,
+            Err(why) => return self.without_waiting(why),
+        };
+
+        let (begin, mut prober, mut stalls) =
+            (self.history.began(Phase::Final)?, Prober::new(self.history), self.suspects(cluster));
+        // The final reads may have used up the patience, but a log has not been watched meanwhile.
+        let watched = cluster.now();
+        loop {
+            stalls.retain_mut(|stall| match stall {
+                Stall::NotReady(node) => !cluster.serving().contains(node),
+                Stall::Failing(service) => !prober.works(service, cluster),
+                Stall::Retrying(_, patterns) => !patterns.is_empty(),
+            });
+            let waited = cluster.now().since(begin);
+            if stalls.is_empty() || stop.load(Ordering::Relaxed) {
+                return None;
+            }
+            let period = cluster.now().since(watched);
+            if waited >= patience && (period >= patience || !matches!(stalls[0], Stall::Retrying(..))) {
+                // The later stalls mostly follow from the first.
+                let anomaly = self.anomaly(&stalls[0], waited);
+                let summary = format!("not within {} s after the last repair", waited.as_secs());
+                return Some(Report::invalid(NAME, summary, vec![anomaly]));
+            }
+            self.watch(&mut stalls, period.clamp(FIRST_PERIOD, patience / 4), cluster, stop);
+        }
+    }
+
+    fn suspects(&self, cluster: &dyn Cluster) -> Vec<Stall> {
+        let retrying = |node| Stall::Retrying(node, Log::of(self.run, node).last_retries());
+        let failing = probes::suspects(self.history, &cluster.client_nodes(), self.may_write)
+            .into_iter()
+            .map(Stall::Failing);
+        let nodes = cluster.nodes().into_iter();
+        nodes.clone().map(Stall::NotReady).chain(failing).chain(nodes.map(retrying)).collect()
+    }
+
+    /// Lets time pass, and keeps only the retries that are logged meanwhile.
+    fn watch(&self, stalls: &mut [Stall], period: Duration, cluster: &mut dyn Cluster, stop: &AtomicBool) {
+        let retries = Vec::from_iter(stalls.iter_mut().filter_map(|stall| match stall {
+            Stall::Retrying(node, patterns) => Some((Log::of(self.run, *node).at_end(), patterns)),
+            _ => None,
+        }));
+        let end = cluster.now() + period;
+        while cluster.now() < end && !stop.load(Ordering::Relaxed) && cluster.next(end).is_ok() {}
+
+        for (log, patterns) in retries {
+            let logged = log.patterns();
+            patterns.retain(|it| logged.contains(it));
+        }
+    }
+
+    fn anomaly(&self, stall: &Stall, waited: Duration) -> Anomaly {
+        let faults = fault_spans(self.history).into_iter().filter(|it| !it.is_skipped());
+        let mut events = Vec::from_iter(faults.map(|it| it.requested_at));
+        let (name, what, nodes) = match stall {
+            Stall::NotReady(node) => {
+                ("never ready again".to_owned(), format!("{node} is still not ready"), vec![*node])
+            }
+            Stall::Retrying(node, _) => {
+                (ENDLESS_RETRIES.to_owned(), format!("{node} still retries in vain"), vec![*node])
+            }
+            Stall::Failing(service) => {
+                events.extend(&service.events);
+                (format!("{} never succeed again", service.class), service.to_string(), service.nodes.clone())
+            }
+        };
+
+        let preferred = if let Stall::Retrying(_, patterns) = stall { &patterns[..] } else { &[] };
+        let mut story = format!("{} s after all faults were repaired, {what}.", waited.as_secs());
+        for node in nodes.into_iter().take(SHOWN_NODES) {
+            story += &self.evidence(node, preferred);
+        }
+        finding::anomaly(&name, story, events)
+    }
+
+    /// Describes what a node logs, and where its threads wait.
+    fn evidence(&self, node: NodeId, preferred: &[String]) -> String {
+        let mut text = match Log::of(self.run, node).telling_line(preferred) {
+            Some((line, true)) => format!("\n{node}{BEFORE_LINE}{line}"),
+            Some((line, false)) => format!("\nThe log of {node} ends with:\n    {line}"),
+            None => String::new(),
+        };
+        if is_inside()
+            && let Ok(Answer::Waits(threads)) = Request::Waits(node.0).send()
+            && !threads.is_empty()
+        {
+            let _ = write!(text, "\nThe threads of {node} wait here:\n    {}", threads.join("\n    "));
+        }
+        text
+    }
+
+    /// Returns the evidence for a run that is unknown anyway, because none of its final reads has succeeded.
+    fn without_waiting(&self, why: &str) -> Option<Report> {
+        let begin = self.history.began(Phase::Final)?;
+        let reads =
+            Vec::from_iter(self.history.ops().filter(|op| self.history.entries()[op.invoked].time >= begin));
+        let last =
+            reads.last().filter(|_| reads.iter().all(|op| !op.outcome.is_ok() && !op.call.is_own()))?;
+
+        let evidence = self.evidence(last.node, &[]).replace("\n    ", " ").replace('\n', ". ");
+        let summary = format!(
+            "the last read through {} ended with \"{}\", but {why}{evidence}",
+            last.node, last.outcome
+        );
+        Some(Report::unknown(NAME, summary))
+    }
+}
+
+/// Returns the line of a log on which alone a report rests.
+pub fn retried_line(report: &Report) -> Option<&str> {
+    let anomaly =
+        report.anomalies.first().filter(|it| report.checker == NAME && it.name == ENDLESS_RETRIES)?;
+    anomaly.story.split_once(BEFORE_LINE)?.1.lines().next()
+}
+
+/// Returns whether one of so many nodes has logged such a line in the second half of a run, when its start was long over.
+pub fn is_logged_late(line: &str, run: &Path, history: &History, nodes: u16) -> bool {
+    let (Some(first), Some(last)) = (history.entries().first(), history.entries().last()) else {
+        return false;
+    };
+    let middle = first.time + last.time.since(first.time) / 2;
+    NodeId::all(nodes)
+        .into_iter()
+        .any(|node| Log::of(run, node).after(middle).patterns().contains(&logs::pattern(line)))
+}

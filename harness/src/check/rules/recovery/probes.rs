@@ -1,0 +1,161 @@
+//! Finds the kinds of operations that have stopped working, and tries them again.
+
+use cluster::{Cluster, ClusterEvent};
+use history::{Call, Event, FailReason, History, Mop, NodeId, Op, Outcome, ProcessId, UnknownReason, Value};
+use std::collections::BTreeSet;
+use std::fmt::{self, Display, Formatter};
+use std::time::Duration;
+
+const READS: &str = "reads";
+const WRITES: &str = "writes";
+/// Those of the user, whose meaning is unknown. Any answer shows that they work.
+const OWN: &str = "operations";
+
+/// A system that is only slow answers within this time.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A class of operations that has worked, but whose last one has failed.
+pub struct Service {
+    pub class: &'static str,
+    /// It works if it does so through one of these.
+    pub nodes: Vec<NodeId>,
+    /// The events of its last success and its last failure.
+    pub events: Vec<usize>,
+    /// The last call that has succeeded, and the last outcome.
+    call: Call,
+    outcome: Outcome,
+}
+
+impl Display for Service {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let nodes = Vec::from_iter(self.nodes.iter().map(NodeId::to_string)).join(", ");
+        let (call, outcome) = (self.call.to_string(), self.outcome.to_string());
+        write!(f, "{} through {nodes} still fail: \"{call:.100}\" ends with \"{outcome:.300}\"", self.class)
+    }
+}
+
+/// Returns `None` for a call that a working system may refuse or let wait, such as one for a lock.
+fn class(call: &Call) -> Option<&'static str> {
+    let is_write = |mop: &Mop| matches!(mop, Mop::Write { .. } | Mop::Append { .. });
+    match call {
+        _ if call.is_own() => Some(OWN),
+        Call::Read { .. } | Call::Elements { .. } | Call::Count { .. } | Call::Balances => Some(READS),
+        Call::Write { .. }
+        | Call::Add { .. }
+        | Call::Append { .. }
+        | Call::Enqueue { .. }
+        | Call::Increment { .. } => Some(WRITES),
+        Call::Txn { mops } if mops.iter().any(is_write) => Some(WRITES),
+        _ => None,
+    }
+}
+
+fn has_worked(class: &str, outcome: &Outcome) -> bool {
+    let is_silence =
+        matches!(outcome, Outcome::Unknown(UnknownReason::Timeout) | Outcome::Fail(FailReason::Unreachable));
+    outcome.is_ok() || class == OWN && !is_silence
+}
+
+/// Returns the services that have not worked at the end of a history. `clients` are the nodes that serve clients.
+pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<Service> {
+    let first_fault = history.entries().iter().position(|it| matches!(it.event, Event::Inject(_)));
+    let mut found = Vec::new();
+    for name in [READS, WRITES, OWN].into_iter().filter(|it| may_write || *it == READS) {
+        let ops = Vec::from_iter(history.ops().filter(|op| class(op.call) == Some(name)));
+        let Some(success) = ops.iter().rfind(|op| op.outcome.is_ok()) else { continue };
+        let service = |nodes: Vec<NodeId>| {
+            let last =
+                ops.iter().rfind(|op| nodes.contains(&op.node)).filter(|op| !has_worked(name, op.outcome))?;
+            let events =
+                [success, last].into_iter().flat_map(|op| [Some(op.invoked), op.completed]).flatten();
+            Some(Service {
+                class: name,
+                nodes,
+                events: events.collect(),
+                call: success.call.clone(),
+                outcome: last.outcome.clone(),
+            })
+        };
+        let nodes = |ops: &[Op<'_>]| Vec::from_iter(BTreeSet::from_iter(ops.iter().map(|op| op.node)));
+        found.extend(service(clients.to_vec()));
+
+        // A single node need not serve, unless all did so before the faults.
+        let calm = Vec::from_iter(
+            ops.iter().filter(|op| op.completed.is_some_and(|it| Some(it) < first_fault)).copied(),
+        );
+        if nodes(&calm).len() > 1 && calm.iter().all(|op| has_worked(name, op.outcome)) {
+            found.extend(nodes(&calm).into_iter().filter_map(|node| service(vec![node])));
+        }
+    }
+    found
+}
+
+/// Makes calls that no history records.
+pub struct Prober {
+    process: ProcessId,
+    value: i64,
+}
+
+impl Prober {
+    pub fn new(history: &History) -> Prober {
+        let mut value = 0;
+        for op in history.ops() {
+            each_value(&mut op.call.clone(), |written| value = value.max(written.0));
+        }
+        Prober { process: history.ops().map(|op| op.process).max().unwrap_or(ProcessId(0)), value }
+    }
+
+    /// Returns whether a service works, or whether that cannot be tried.
+    pub fn works(&mut self, service: &mut Service, cluster: &mut dyn Cluster) -> bool {
+        let may_refer = service.nodes.len() < cluster.client_nodes().len();
+        for node in service.nodes.clone() {
+            // A system may refuse a duplicate.
+            each_value(&mut service.call, |value| {
+                self.value = self.value.wrapping_add(1);
+                *value = Value(self.value);
+            });
+            let Some(outcome) = self.call(node, service.call.clone(), cluster) else { return true };
+            if has_worked(service.class, &outcome)
+                || may_refer && matches!(outcome, Outcome::Fail(FailReason::NotLeader { .. }))
+            {
+                return true;
+            }
+            service.outcome = outcome;
+        }
+        false
+    }
+
+    /// Makes a call as a new client, whose connection has met no fault.
+    fn call(&mut self, node: NodeId, call: Call, cluster: &mut dyn Cluster) -> Option<Outcome> {
+        self.process.0 += 1;
+        cluster.invoke(self.process, node, call, TIMEOUT).ok()?;
+        let end = cluster.now() + 2 * TIMEOUT;
+        while cluster.now() < end {
+            if let Some(ClusterEvent::Completed { process, outcome }) = cluster.next(end).ok()?
+                && process == self.process
+            {
+                cluster.retire(process);
+                return Some(outcome);
+            }
+        }
+        None
+    }
+}
+
+/// Visits the values that a call writes.
+fn each_value(call: &mut Call, mut visit: impl FnMut(&mut Value)) {
+    match call {
+        Call::Write { value, .. }
+        | Call::Add { value, .. }
+        | Call::Append { value, .. }
+        | Call::Enqueue { value, .. } => visit(value),
+        Call::Txn { mops } => {
+            for mop in mops {
+                if let Mop::Write { value, .. } | Mop::Append { value, .. } = mop {
+                    visit(value);
+                }
+            }
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,101 @@
+//! Decides which runs are checked for their recovery, and makes the control run for a finding that rests only on a log.
+
+use super::{Executor, PreparedTest, Reporter, Test};
+use crate::check::rules::recovery::{self, RecoveryCheck};
+use crate::spec::faults::promise::beyond_promise;
+use crate::spec::rules::Method;
+use crate::spec::{Faults, TestSpec};
+use crate::store::run_directory::CHECKS_FILE;
+use checkers::{Report, fault_spans};
+use cluster::Cluster;
+use cluster::internal::FaultSupport;
+use history::History;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use systems::internal::SystemSpec;
+
+/// The shortest control run.
+const CONTROL_TIME: Duration = Duration::from_secs(20);
+
+impl super::assembly::Assembly {
+    /// Returns whether its recovery is checked. A test suite shows that by its last pass.
+    pub(super) fn checks_recovery(&self) -> bool {
+        let is_server = matches!(&self.system, SystemSpec::Defined(it) if !it.speaks_maelstrom());
+        is_server
+            && self.workload.name != workloads::own::NONE
+            && !self.test.spec.no_heal
+            && self.test.only_check.is_none()
+            && self.checks.iter().all(|it| it.name != recovery::NAME)
+    }
+
+    /// Returns how long the run waits for its recovery; `None` if waiting proves nothing.
+    pub(super) fn patience(&self) -> Option<Duration> {
+        let SystemSpec::Defined(definition) = &self.system else { return None };
+        let start = Duration::from_secs(definition.cluster.start_seconds.unwrap_or(0));
+        (self.checks_recovery() && linux::virtual_time::internal::is_inside())
+            .then(|| recovery::PATIENCE.max(start))
+    }
+}
+
+impl PreparedTest {
+    /// Returns a report if the system does not work after the complete run with this history.
+    pub(super) fn check_recovery(
+        &self,
+        history: &History,
+        cluster: &mut dyn Cluster,
+        stop: &AtomicBool,
+    ) -> Option<Report> {
+        let assembly = &self.assembly;
+        if !assembly.checks_recovery() || fault_spans(history).iter().all(|it| it.is_skipped()) {
+            return None;
+        }
+
+        let patience =
+            match beyond_promise(history, &assembly.system, &FaultSupport::of(cluster), assembly.nodes) {
+                Some(fault) => Err(format!("the system has not promised to recover from \"{fault:.60}\"")),
+                None => assembly
+                    .patience()
+                    .ok_or("only --on sim can tell a slow system from one that is stuck".to_owned()),
+            };
+        let may_write =
+            assembly.checks.iter().all(|it| it.is_live() || !matches!(it.method, Method::Output(..)));
+        RecoveryCheck { history, run: &self.run_directory.path, patience, may_write }.run(cluster, stop)
+    }
+
+    /// Removes a report of endless retries, unless a run without faults lacks them. A program may try for ever to reach the internet.
+    pub(super) fn set_aside_usual_retries(
+        &self,
+        reports: &mut Vec<Report>,
+        reporter: &mut dyn Reporter,
+        stop: &AtomicBool,
+    ) {
+        let Some(line) = reports.iter().find_map(recovery::retried_line) else { return };
+        reporter.status("a control run checks whether the node also retries without faults");
+        let spec = TestSpec {
+            faults: Faults::List("none".to_owned()),
+            strikes: Vec::new(),
+            survey: None,
+            branch: Vec::new(),
+            first_start: None,
+            time_limit: self.spec().time_limit.max(CONTROL_TIME),
+            ..self.assembly.reproducible(&self.faults)
+        };
+        let control = Executor::new(stop).execute(Test { spec, ..self.assembly.test.clone() });
+        reporter.status("");
+
+        let is_new = control.is_ok_and(|run| {
+            let is_usual =
+                recovery::is_logged_late(line, &run.run_directory.path, &run.history, run.file.nodes);
+            let _kept = std::fs::remove_dir_all(&run.run_directory.path);
+            !is_usual && !checkers::coverage::ended_early(&run.history)
+        });
+        if !is_new {
+            reporter.warning(&format!(
+                "a node keeps logging a failure, but no control run has shown that faults cause it: {line}"
+            ));
+            reports.retain(|it| it.checker != recovery::NAME);
+            // The next files of the run report a full disk.
+            let _unwritten = self.run_directory.write_json(CHECKS_FILE, reports);
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Systems that never work again, and those that only seem so.
+
+use crate::applications::Project;
+
+const STALLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../targets/systems/examples/stalls");
+const TEST: &str = "test stalls.toml --on sim --seed 1 --rate 20 --time-limit 8s --plan plan.json";
+const IN_MAINTENANCE: &str = "kill:primary@before-sync";
+
+fn stalls(fault: &str) -> Project {
+    let project = Project::votes("");
+    project.shell(&format!("cp '{STALLS}'/* . && cc -g -pthread stalls.c -o stalls"));
+    let trigger = "[triggers]\nstoring = { call = 'write', file = 'position' }";
+    project.write("stalls.toml", &(project.read("stalls.toml") + trigger));
+    project.write("plan.json", &format!(r#"[["2s", "{fault}"], ["4s", "repair:kill"]]"#));
+    project
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_system_that_never_works_again_is_invalid_with_its_log_and_its_threads() {
+    for (bug, fault, expected) in [
+        ("deadlock", IN_MAINTENANCE, ["primary is still not ready", "futex in remove_marker"]),
+        ("refusal", IN_MAINTENANCE, ["writes never succeed again", "maintenance is in progress"]),
+        ("reconnect", "kill@storing", ["follower keeps logging", "position 0 failed"]),
+    ] {
+        let project = stalls(fault);
+        for said in [format!("{TEST} --set bug={bug}"), "check store/latest".to_owned()]
+            .map(|it| project.expect(1, &it).out)
+        {
+            assert!(expected.iter().all(|it| said.contains(it)), "{said}");
+        }
+        project.expect(0, TEST);
+    }
+}
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_slow_recovery_a_usual_failure_and_a_fault_beyond_the_promise_are_no_anomalies() {
+    let project = stalls(IN_MAINTENANCE);
+    project.expect(0, &format!("{TEST} --set bug=slow"));
+    assert!(project.expect(0, &format!("{TEST} --set bug=noisy")).err.contains("server of updates"));
+    project.expect(0, "check store/latest");
+
+    project.shell("sed -i 's/\"kill\"/\"kill:follower\"/' stalls.toml");
+    assert!(project.expect(2, &format!("{TEST} --set bug=deadlock")).out.contains("has not promised"));
+}
+
+#[test]
+#[ignore = "soak: searches and shrinks"]
+fn soak_a_search_finds_and_shrinks_each_stall() {
+    for bug in ["deadlock", "refusal", "reconnect"] {
+        let search = format!("search stalls.toml --seeds 60 --jobs 1 --fail-fast -- --set bug={bug}");
+        let said = stalls(IN_MAINTENANCE).expect(1, &search).out;
+        assert!(said.contains("the system recovers: ") && said.contains("smallest:"), "{said}");
+    }
+}
