@@ -44,6 +44,9 @@ pub struct Course {
     pub others: usize,
     /// If the faults are the needed ones, the number of runs that have shown it.
     pub runs: Option<u32>,
+    /// Otherwise, the faults that suffice for such an anomaly at another time or on other nodes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub elsewhere: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -102,6 +105,10 @@ impl Course {
 impl<'s> Sources<'s> {
     /// Returns the faults that an anomaly needs, if they are known.
     pub fn needed_faults(self, anomaly: &Anomaly) -> Option<NeededFaults> {
+        self.fewest_faults(anomaly).filter(|it| !it.elsewhere)
+    }
+
+    fn fewest_faults(self, anomaly: &Anomaly) -> Option<NeededFaults> {
         NeededFaults::read(self.run?).filter(|it| it.anomaly == anomaly.name && it.events == anomaly.events)
     }
 
@@ -136,7 +143,12 @@ impl<'s> Sources<'s> {
         moments.extend(self.of_events(anomaly, &ops));
         moments.sort_by_key(|it| it.time);
         moments.iter_mut().for_each(|moment| moment.log = self.log(moment).unwrap_or_default());
-        Course { spans: self.spans(anomaly), moments, others, runs: needed.map(|it| it.runs) }
+
+        let sufficient =
+            self.fewest_faults(anomaly).filter(|it| it.elsewhere).map(|it| it.requested).unwrap_or_default();
+        let elsewhere = self.analysis.faults.iter().filter(|it| sufficient.contains(&it.at));
+        let elsewhere = elsewhere.map(|it| format!("{:.110} (from {})", it.fault, it.at)).collect();
+        Course { spans: self.spans(anomaly), moments, others, elsewhere, runs: needed.map(|it| it.runs) }
     }
 
     /// Returns the faults of a period that are nearest to these operations, and the number of the others.

@@ -88,6 +88,10 @@ impl Failed<'_> {
         }
         shrinker.apply(passes::ONLY_FAULTS);
 
+        if shrinker.trials.is_over() {
+            return None;
+        }
+
         // Any occurrence is much quicker to repeat than the recorded one, and mostly has the same faults.
         let anomaly = self.analysis.first_anomaly()?;
         shrinker.trials.occurrence = Some(Occurrence {
@@ -95,24 +99,27 @@ impl Failed<'_> {
             nodes: self.test.nodes_of(anomaly, self.history, !shrinker.trials.runs_programs),
         });
         if !shrinker.accept(shrinker.best.clone(), Effort::Stubborn) {
-            tracing::debug!("the fewest faults lead to another occurrence of the anomaly");
+            let other = self.remaining(&shrinker);
             (shrinker.best, shrinker.recorded_parts) = (whole, parts);
-            if !shrinker.reproduce() {
-                return None;
+            let is_repeated = shrinker.reproduce();
+            if is_repeated {
+                shrinker.apply(passes::ONLY_FAULTS);
             }
-            shrinker.apply(passes::ONLY_FAULTS);
-        }
-
-        if shrinker.trials.is_over() {
-            return None;
+            if !is_repeated || shrinker.trials.is_over() {
+                return Some(NeededFaults { elsewhere: true, ..other? });
+            }
         }
         shrinker.apply(passes::LAST_FAULTS);
+        self.remaining(&shrinker)
+    }
 
+    /// Returns the faults of this run that the best candidate still has.
+    fn remaining(&self, shrinker: &Shrinker) -> Option<NeededFaults> {
         let begin = self.history.began(Phase::Main)? + shrinker.best.skipped;
         let faults = shrinker.best.faults.iter().filter(|step| !step.action.is_repair());
         let requested = faults.map(|step| self.request_of(step, begin)).collect::<Option<_>>()?;
-        let checkers::Anomaly { name: anomaly, events, .. } = anomaly.clone();
-        Some(NeededFaults { requested, anomaly, events, runs: shrinker.trials.runs })
+        let checkers::Anomaly { name: anomaly, events, .. } = self.analysis.first_anomaly()?.clone();
+        Some(NeededFaults { requested, anomaly, events, runs: shrinker.trials.runs, elsewhere: false })
     }
 
     /// Returns when this run has requested the fault of a step, in a candidate that begins at the time `begin` of this run.

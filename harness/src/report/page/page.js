@@ -658,7 +658,13 @@ function nodeStates({ nodes, period }) {
     nodes.map((state) => make("tr", {}, make("td", {}, nameOf(state.node)), columns.map(([field]) => cell(state, field)))))));
 }
 
-/** Returns the table of what has happened around the first anomaly of a kind. */
+/** Returns the sentence about the faults that have led to such an anomaly only in another way. */
+function sufficientFaults({ elsewhere }) {
+  return make("p", { id: "needed" }, make("b", {}, "Sufficient faults: "), `${elsewhere.join("; ")}. `,
+    make("span", { class: "soft" }, "With only these, the anomaly occurs at another time or on other nodes, so this run may have had another cause."));
+}
+
+
 /** Returns the sentence that says whether the faults of a course are the cause, or only near it. */
 function neededFaults({ moments, others, runs }) {
   const faults = moments.filter(({ evidence }) => evidence !== null).map(({ time, text }) => `${text} (from ${(time / 1e9).toFixed(3)}s)`);
@@ -677,6 +683,7 @@ function sequence({ svg, text, omitted }) {
   return make("div", { id: "sequence" }, picture, make("details", {}, make("summary", { class: "soft" }, `${note} As text:`), make("pre", {}, text)));
 }
 
+/** Returns the table of what has happened around the first anomaly of a kind. */
 function course({ spans, moments, others, runs }) {
   const row = ({ time, text, evidence, log }) => make("tr", {}, make("td", { class: "number" }, `${(time / 1e9).toFixed(3)} s`),
     make("td", {}, evidence === null ? text : make("b", {}, text), evidence ? make("div", {}, evidence) : null,
@@ -704,7 +711,7 @@ function anomalies() {
       if (shape) select(byEvent(+shape.dataset.event)); else picture.classList.toggle("enlarged");
     });
     // A long output would push the course off the first screen.
-    const drawn = [anomaly.course?.runs ? neededFaults(anomaly.course) : "", anomaly.sequence ? sequence(anomaly.sequence) : ""];
+    const drawn = [anomaly.course?.runs ? neededFaults(anomaly.course) : anomaly.course?.elsewhere ? sufficientFaults(anomaly.course) : "", anomaly.sequence ? sequence(anomaly.sequence) : ""];
     const isLong = anomaly.story.split("\n").length > 6;
     const told = [make(anomaly.story.includes("\n    ") ? "pre" : "p", { class: "story" }, anomaly.story), anomaly.course?.moments.length ? course(anomaly.course) : ""];
     place.replaceChildren(
