@@ -9,6 +9,7 @@ impl Network {
     pub fn add_containers(&mut self, containers: &Containers) {
         self.published.clone_from(&containers.published);
         for (host, container) in &containers.machines {
+            self.busy_polls.get_or_insert_default();
             self.fixed.extend(container.addresses.iter().map(|address| (*address, *host)));
             if container.is_client {
                 self.clients.insert(*host);

@@ -3,6 +3,7 @@
 //! It takes the place of the kernel's TCP and UDP, whose timers run in real time. `operations.rs` has what programs do with
 //! sockets, `exchange.rs` how their data gets here, and `delivery.rs` what packets and timers do.
 
+mod busy_polls;
 mod containers;
 mod delivery;
 mod exchange;
@@ -52,6 +53,8 @@ pub struct Network {
     fixed: Vec<(std::net::Ipv4Addr, Host)>,
     /// The containers that are clients. They share the links and the faults of the controller.
     clients: BTreeSet<Host>,
+    /// `None` without containers.
+    busy_polls: Option<busy_polls::BusyPolls>,
     /// When the last requests were sent.
     requests: VecDeque<u64>,
     /// The faults of requests and connections by their numbers, and the packets that they delay.
@@ -123,6 +126,7 @@ impl Network {
             published: BTreeMap::new(),
             fixed: Vec::new(),
             clients: BTreeSet::new(),
+            busy_polls: None,
             requests: VecDeque::new(),
             woken: BTreeSet::new(),
             traced: VecDeque::new(),
@@ -332,7 +336,14 @@ impl Network {
 
         self.count(&packet, size as u64);
         let traced = packet.traced(self);
-        let copies = self.links.carry(self.ends(packet.hosts), packet, size as u64, self.now);
+        let departure = match (&mut self.busy_polls, &packet.body) {
+            (
+                Some(polls),
+                Body::Segment { is_for_caller: false, segment: Segment::Data { bytes, .. }, .. },
+            ) => polls.departure(packet.hosts, bytes, self.now),
+            _ => self.now,
+        };
+        let copies = self.links.carry(self.ends(packet.hosts), packet, size as u64, departure);
         self.traced
             .extend(traced.map(|it| TracedPacket { arrives: copies.first().map(|(time, _)| *time), ..it }));
         for (time, packet) in copies {
