@@ -6,6 +6,10 @@ use crate::Anomaly;
 const RULES: &[(&str, &str)] = &[
     // A system as its own model.
     ("race of", "Two concurrent requests must leave the state of one of their serial orders."),
+    (
+        "not all or nothing:",
+        "A request that meets an error of the database must have its whole effect or, if it fails, none.",
+    ),
     ("half-applied", "A request that is refused must change nothing."),
     ("changed at rest", "Without a write, a read must return the same after a fault as before it."),
     ("replicas differ in", "Without a write, all nodes must eventually return the same."),

@@ -1,10 +1,11 @@
 //! Sorts the events of a history into spaces.
 
+use super::fields::Difference;
 use super::noise::Noise;
 use super::space::{Look, are_alike};
-use super::{Answer, Outline, Request, Role, Space, Wait, Write};
+use super::{Answer, Interruption, Outline, Request, Role, Space, Wait, Write};
 use history::internal::{Fault, HOLD, Kind};
-use history::{Event, FaultKind, NodeId, Outcome, ProcessId};
+use history::{Event, FaultKind, Injection, NodeId, Outcome, ProcessId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
@@ -19,9 +20,15 @@ pub struct Evidence {
     /// The epoch, the event and the kind of each such fault.
     pub(super) faults: Vec<(u32, usize, String)>,
     in_force: BTreeSet<Kind>,
+    /// Whether the fault of an [`Interruption`] lacks its result, and whether its repair does. They come in any order.
+    awaits_results: [bool; 2],
+    /// The space for which that fault is meant.
+    interrupted: Option<String>,
     pub(super) noise: Noise,
     /// For each write: the reads and the fields that it has changed.
     changes: BTreeMap<String, BTreeSet<(String, String)>>,
+    /// The fields that a write has changed by one, without supplying the new number.
+    counts_kept: BTreeSet<(String, String)>,
     /// The spaces of each trial.
     trials: BTreeMap<u32, Vec<String>>,
     open: BTreeMap<ProcessId, (Request, NodeId, usize)>,
@@ -48,6 +55,8 @@ impl Evidence {
                     self.open.insert(*process, (request, *node, self.events));
                 } else if let Some(outline) = Outline::of(call) {
                     self.outline = outline;
+                } else if Interruption::of(call).is_some_and(|it| it != Interruption::Repair) {
+                    (self.awaits_results, self.interrupted) = ([true; 2], None);
                 }
             }
             Event::Complete { process, outcome } => {
@@ -55,12 +64,34 @@ impl Evidence {
                     self.complete(request, node, event, outcome);
                 }
             }
+            Event::Inject(fault) if self.is_interruption(fault) => {}
+            Event::Injected { fault, result } if self.is_interruption(fault) => {
+                self.follow_interruption(fault, result)
+            }
             Event::Inject(fault) if !fault.is_repair() => self.change_faults(fault),
             Event::Injected { fault, .. } if fault.is_repair() => self.change_faults(fault),
             Event::Died { .. } => self.epoch += 1,
             _ => {}
         }
         self.events += 1;
+    }
+
+    pub fn is_interrupting(&self) -> bool {
+        self.awaits_results.contains(&true)
+    }
+
+    fn is_interruption(&self, fault: &history::Fault) -> bool {
+        self.is_interrupting() && Kind::of(fault).name() == "request"
+    }
+
+    fn follow_interruption(&mut self, fault: &history::Fault, result: &Injection) {
+        self.awaits_results[usize::from(fault.is_repair())] = false;
+        if !fault.is_repair()
+            && let Injection::Installed(history::Evidence(hit)) | Injection::Doubtful(hit) = result
+            && let Some(space) = self.interrupted.as_ref().and_then(|it| self.spaces.get_mut(it))
+        {
+            space.failure = Some(hit.clone());
+        }
     }
 
     /// Returns whether a fault only makes the system slower. It widens the windows of races, and spoils nothing.
@@ -84,7 +115,7 @@ impl Evidence {
         self.in_force.is_empty()
     }
 
-    fn begin(&mut self, Request { space: name, trial, role, .. }: &Request) {
+    fn begin(&mut self, Request { space: name, trial, role, is_interrupted, .. }: &Request) {
         if matches!(role, Role::Other | Role::Login) {
             return;
         }
@@ -92,12 +123,17 @@ impl Evidence {
             self.trials.entry(*trial).or_default().push(name.clone());
             Space::new(name, *trial, self.epoch)
         });
+        if *is_interrupted {
+            (space.is_interrupted, self.interrupted) = (true, Some(name.clone()));
+        }
         space.is_subject |= *role == Role::Subject;
         space.has_overlapped |= self.open.values().any(|(it, ..)| it.space == *name);
     }
 
     fn complete(&mut self, request: Request, node: NodeId, event: usize, outcome: &Outcome) {
-        let (answer, is_calm) = (Answer::of(outcome), self.is_calm());
+        let answer =
+            if request.is_interrupted { Answer::of_any_status(outcome) } else { Answer::of(outcome) };
+        let is_calm = self.is_calm();
         let count = self.counts.entry(request.step.operation.clone()).or_default();
         count.drawn += u32::from(request.is_drawn);
         match &answer {
@@ -157,9 +193,25 @@ impl Evidence {
         } else if let Some(write) =
             space.setup.last().filter(|it| it.answer.is_success() && space.before.is_some())
         {
+            let is_count = |it: &Difference| {
+                let name = it.path.rsplit('.').next().unwrap_or_default();
+                it.is_step() && !it.values[0].iter().any(|value| space.has_supplied(name, value))
+            };
+            let counts = self.last_differences(space).into_iter().filter(is_count);
+            self.counts_kept.extend(counts.map(|it| (write.step.operation.clone(), it.path)));
             let changes = self.last_changes(space);
             self.changes.entry(write.step.operation.clone()).or_default().extend(changes);
         }
+    }
+
+    /// Returns whether a write keeps a count, such as that of the open tasks.
+    pub fn keeps_count(&self, operation: &str) -> bool {
+        self.counts_kept.iter().any(|(write, path)| write == operation && !self.noise.is_volatile(path))
+    }
+
+    fn last_differences(&self, space: &Space) -> Vec<Difference> {
+        let looks = space.before.as_ref().zip(space.looks.last());
+        looks.map(|(before, after)| self.compare((space, after), (space, before))).unwrap_or_default()
     }
 
     /// Returns the reads and the fields that differ between the looks before and after the last write of a space.
@@ -167,7 +219,7 @@ impl Evidence {
         let Some((before, after)) = space.before.as_ref().zip(space.looks.last()) else {
             return BTreeSet::new();
         };
-        let differences = self.compare((space, after), (space, before)).into_iter();
+        let differences = self.last_differences(space).into_iter();
         let changed = differences.map(|it| (after.reads[it.read].step.operation.clone(), it.path));
 
         // A write that creates an object makes its reads possible.

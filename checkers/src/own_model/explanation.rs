@@ -26,6 +26,7 @@ pub fn name_of_pair(subject: &Space, Difference { path, .. }: &Difference) -> St
     let mut operations = Vec::from_iter(subject.pair.iter().map(|it| &*it.step.operation));
     operations.sort_unstable();
     match (&operations[..], path.trim_end()) {
+        ([one], field) if subject.is_interrupted => format!("not all or nothing: {one} in {field}"),
         ([one], field) => format!("half-applied {one} in {field}"),
         ([one, other], field) if one == other => format!("race of {one} with itself in {field}"),
         (both, field) => format!("race of {} in {field}", both.join(" with ")),
@@ -49,6 +50,9 @@ pub fn of_pair(
     }
 
     let mut story = script(evidence, subject, look, &fields);
+    if let Some(failure) = &subject.failure {
+        let _ = write!(story, "\nDuring A, this write to the database has failed:\n    {}", excerpt(failure));
+    }
     for field in &fields {
         let _ =
             write!(story, "\n{}\n    {:12} {}", heading(look, field), "observed", shown(&field.values[0]));

@@ -23,6 +23,18 @@ pub struct Difference {
     pub values: [Vec<String>; 2],
 }
 
+impl Difference {
+    /// Returns whether a number has grown or shrunk by one.
+    pub fn is_step(&self) -> bool {
+        let [one, other] = self
+            .values
+            .each_ref()
+            .map(|all| all.iter().map(|it| it.parse::<i32>().map(i64::from)).sum::<Result<i64, _>>());
+        self.values[0].len() == self.values[1].len()
+            && matches!((one, other), (Ok(one), Ok(other)) if one.abs_diff(other) == 1)
+    }
+}
+
 /// What a comparison leaves out.
 pub struct Comparison<'c> {
     /// The paths whose values count only if a request has supplied them.
@@ -168,7 +180,8 @@ impl Comparison<'_> {
 
         match () {
             () if !is_noise || self.spaces.iter().any(|it| it.has_supplied(field, &text)) => text,
-            () if is_time => "(a time)".to_owned(),
+            // A random number may look like a time.
+            () if is_time && !self.masks.contains(path) => "(a time)".to_owned(),
             // An answer that is no JSON keeps the values of requests in it.
             () if path.ends_with(' ') => {
                 format!("(masked) {:?}", ["a", "b"].map(|it| text.matches(&format!("{SPACE}{it}")).count()))

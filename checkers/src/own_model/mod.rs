@@ -18,7 +18,7 @@ pub mod rest;
 mod space;
 
 pub use evidence::Evidence;
-pub use record::{Answer, Outline, Request, Role, SPACE, Sent, Step, Wait, replace_symbols};
+pub use record::{Answer, Interruption, Outline, Request, Role, SPACE, Sent, Step, Wait, replace_symbols};
 pub use report::{NAME, OwnModel};
 pub use space::{Space, Write};
 

@@ -1,7 +1,8 @@
 //! Decides whether a serial order of its requests explains the reads of a subject.
 //!
 //! Only the state counts. A service may refuse a request because of the other one, or acknowledge two deletions. A refused request
-//! may have had no effect, or that which it has in a serial order. A subject with a single refused request must show no effect.
+//! may have had no effect, or that which it has in a serial order. A subject with a single refused request must show no effect,
+//! or its whole effect if the database has failed meanwhile.
 
 use super::fields::Difference;
 use super::{Assessment, Evidence, Need, Space, Wait, explanation};
@@ -24,8 +25,11 @@ pub(super) struct Order<'e> {
 /// Returns the orders that may explain a subject, as places in its pair.
 fn orders(subject: &Space) -> Vec<Vec<usize>> {
     let is_refused = |place: usize| !subject.pair[place].answer.is_success();
-    let mut all =
-        if subject.pair.len() == 2 { vec![vec![0, 1], vec![1, 0], vec![0], vec![1]] } else { Vec::new() };
+    let mut all = match subject.pair.len() {
+        2 => vec![vec![0, 1], vec![1, 0], vec![0], vec![1]],
+        1 if subject.is_interrupted => vec![vec![0]],
+        _ => Vec::new(),
+    };
     all.push(Vec::new());
     all.retain(|order| (0..subject.pair.len()).all(|place| order.contains(&place) || is_refused(place)));
 

@@ -11,6 +11,7 @@ pub const SPACE: &str = "${space}";
 
 /// The name of the call with the [`Outline`].
 const OUTLINE: &str = "outline";
+const INTERRUPTION: &str = "interruption";
 
 /// What the workload tests. It is recorded as a call that sends nothing, so that the history alone can be checked.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -96,6 +97,30 @@ pub struct Request {
     /// Whether the step was just generated, and is no repetition.
     #[serde(default, rename = "was-drawn", skip_serializing_if = "std::ops::Not::not")]
     pub is_drawn: bool,
+    /// Whether an [`Interruption`] waits for it.
+    #[serde(default, rename = "is-interrupted", skip_serializing_if = "std::ops::Not::not")]
+    pub is_interrupted: bool,
+}
+
+/// Makes the harness fail one of the next writes that the database gets. Like an [`Outline`], it is a call that reaches no node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Interruption {
+    /// The write with this number is lost, or its reply.
+    Lose(u32),
+    LoseReply(u32),
+    Repair,
+}
+
+impl Interruption {
+    pub fn call(self) -> Call {
+        Call::own(INTERRUPTION, &serde_json::json!({ OUTLINE: self }))
+    }
+
+    pub fn of(call: &Call) -> Option<Interruption> {
+        let (_, arguments) = call.own_text().filter(|(name, _)| name == INTERRUPTION)?;
+        serde_json::from_str::<BTreeMap<String, Interruption>>(&arguments).ok()?.remove(OUTLINE)
+    }
 }
 
 /// The driver of Redis uses the statuses 200 and 400 too.
@@ -131,10 +156,12 @@ impl Request {
 impl Answer {
     /// Returns `None` if the system has not answered, or only that it is overloaded or unreachable.
     pub fn of(outcome: &Outcome) -> Option<Answer> {
+        Answer::of_any_status(outcome).filter(|it| !matches!(it.status, 429 | 502..=504))
+    }
+
+    pub(super) fn of_any_status(outcome: &Outcome) -> Option<Answer> {
         let Outcome::Ok(reply) = outcome else { return None };
-        serde_json::from_str::<Answer>(&reply.own_text()?)
-            .ok()
-            .filter(|it| !matches!(it.status, 429 | 502..=504))
+        serde_json::from_str(&reply.own_text()?).ok()
     }
 
     pub fn is_success(&self) -> bool {

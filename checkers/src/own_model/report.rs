@@ -58,11 +58,15 @@ impl Checker for OwnModel {
             evidence.observe(&entry.event);
         }
 
-        let [mut concurrent, mut serial, mut at_rest] = [(); 3].map(|()| Tally::default());
+        let [mut concurrent, mut serial, mut interrupted, mut at_rest] = [(); 4].map(|()| Tally::default());
         for subject in evidence.spaces.values().filter(|it| it.is_subject) {
             let (is_single, assessment) = (subject.pair.len() < 2, pairs::assess(&evidence, subject));
             let is_idle = !is_single && subject.pair.iter().all(|it| !it.answer.is_success());
-            if !is_idle || matches!(assessment, Assessment::Differs(_)) {
+            if subject.is_interrupted {
+                if subject.failure.is_some() {
+                    interrupted.count(assessment);
+                }
+            } else if !is_idle || matches!(assessment, Assessment::Differs(_)) {
                 if subject.has_overlapped || is_single { &mut concurrent } else { &mut serial }
                     .count(assessment);
             }
@@ -72,8 +76,13 @@ impl Checker for OwnModel {
             at_rest.count(assessment);
         }
 
-        let tallies = [&concurrent, &serial, &at_rest];
-        let counted = tallies.iter().zip(["concurrent pairs", "serial pairs", "comparisons at rest"]);
+        let tallies = [&concurrent, &serial, &interrupted, &at_rest];
+        let counted = tallies.iter().zip([
+            "concurrent pairs",
+            "serial pairs",
+            "requests with a database error",
+            "comparisons at rest",
+        ]);
         let counted =
             counted.filter(|(it, _)| it.decided > 0).map(|(it, name)| format!("{} {name}", it.decided));
         let summary = Vec::from_iter(counted).join(", ");
@@ -83,6 +92,10 @@ impl Checker for OwnModel {
             Some(name) => Some(format!(
                 "a serial pair gives the false alarm {name:?}; add its field to `ignore`, or exclude the operation"
             )),
+            None if interrupted.decided == 0 && evidence.spaces.values().any(|it| it.is_interrupted) => Some(
+                "no request with a database error has a result; check `database`, and that it has no TLS"
+                    .to_owned(),
+            ),
             None => why_too_little(&evidence, decided, undecided),
         };
 
@@ -92,7 +105,8 @@ impl Checker for OwnModel {
         let suspected = Vec::from_iter(
             suspected.map(|it| format!("{it}; a fault or the end came before its confirmation")),
         );
-        let anomalies = concurrent.anomalies.into_values().chain(at_rest.anomalies.into_values());
+        let anomalies =
+            [concurrent, interrupted, at_rest].into_iter().flat_map(|it| it.anomalies.into_values());
         let mut report = Report::conclude(NAME, anomalies.collect(), doubt, format!("{summary} agree"));
         if let [first, _, ..] = &report.anomalies[..] {
             report.summary = format!("{} anomalies, such as {}", report.anomalies.len(), first.name);

@@ -17,6 +17,9 @@ pub struct Space {
     /// Whether both requests of the pair were open at one time.
     pub has_overlapped: bool,
     pub is_at_rest: bool,
+    /// Whether its one request was to meet a failure of the database, and the evidence if it has.
+    pub is_interrupted: bool,
+    pub failure: Option<String>,
     /// Whether a write has met a fault, or has no answer.
     pub is_spoiled: bool,
     /// The number of changes of faults before its first request.

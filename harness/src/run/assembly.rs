@@ -5,6 +5,7 @@ use super::branch_points::BranchPoints;
 use super::bursts;
 use super::by_hand::ByHand;
 use super::extension::Extension;
+use super::interruptions::Interruptions;
 use super::main_loop::{EndReason, Run, RunConfig};
 use super::places::{Explored, Places, first_fault};
 use crate::backends::nodes::maelstrom_programs;
@@ -223,6 +224,7 @@ impl Assembly {
         let planner = FaultPlanner { spec, system: &self.system, nodes: self.nodes, support: &support };
         let faults = planner.plan(&self.requested, &rng)?;
 
+        Interruptions::of(self).map_or(Ok(()), |it| it.check(&support))?;
         setup::check_calls(&self.workload, &self.system, &deployed.abilities())?;
         Ok((deployed, faults))
     }
@@ -317,7 +319,7 @@ impl Assembly {
             extension.needs_faults = spec.strikes.is_empty() && !(faults.optional && faults.follows_requests);
         }
 
-        let recovery = self.patience().unwrap_or_default();
+        let (recovery, interruptions) = (self.patience().unwrap_or_default(), Interruptions::of(self));
         if spec.survey == Some(Depth::All) {
             self.places.survey_messages(cluster);
         }
@@ -330,7 +332,7 @@ impl Assembly {
         if let Some(observer) = observer {
             run = run.observed_by(observer);
         }
-        let run = run.balanced(self.system.application().balance).following(jobs, by_hand);
+        let run = run.balanced(self.system.application().balance).following(jobs, by_hand, interruptions);
         let run =
             run.awaiting(progress.map(|checks| checks.with_given_operations(spec.operations.is_some())));
         let run = run.patient(spec.late_answers.unwrap_or_default(), faults.order, recovery);

@@ -80,7 +80,8 @@ impl PreparedTest {
             inside.files().into_iter().map(|(file, name)| (file.clone(), self.run_directory.path.join(name)));
         let ambushes = strikes::parse(&spec, &self.assembly.system)?.iter().map(strikes::ambush).collect();
         let has_requests = self.faults.kinds.iter().any(|it| it.name() == "request")
-            || spec.strikes.iter().any(|it| it.contains(":request"));
+            || spec.strikes.iter().any(|it| it.contains(":request"))
+            || super::interruptions::Interruptions::of(&self.assembly).is_some();
         let kill_at_first_start =
             if let Some(FirstStart::Killed(call)) = spec.first_start { call } else { 0 };
         let task = Task {

@@ -10,6 +10,7 @@ use crate::check::tally::Tally;
 use crate::run::branch_points::BranchPoints;
 use crate::run::by_hand::ByHand;
 use crate::run::extension::Extension;
+use crate::run::interruptions::Interruptions;
 use crate::run::late_calls::LateCalls;
 use crate::run::pace::Pace;
 use crate::run::places::Places;
@@ -112,6 +113,7 @@ pub struct Run<'r, W: Write> {
     /// The number of test suites that have not ended once in the main phase.
     jobs: Arc<AtomicUsize>,
     by_hand: Option<ByHand>,
+    interruptions: Option<Interruptions>,
     progress: Option<&'r mut ProgressChecks>,
     /// Whether the times of faults were drawn, so that they may wait for these checks.
     may_postpone: bool,
@@ -193,6 +195,7 @@ impl<'r, W: Write> Run<'r, W> {
             unrepaired: BTreeSet::new(),
             jobs: Arc::default(),
             by_hand: None,
+            interruptions: None,
             progress: None,
             may_postpone: false,
             late: LateCalls::default(),
@@ -244,9 +247,14 @@ impl<'r, W: Write> Run<'r, W> {
         Run { plan, places: Some(places), ..self }
     }
 
-    /// Makes the main phase go on while `jobs` is not zero, and take the faults of `by_hand`.
-    pub(super) fn following(self, jobs: Arc<AtomicUsize>, by_hand: Option<ByHand>) -> Run<'r, W> {
-        Run { jobs, by_hand, ..self }
+    /// Makes the main phase go on while `jobs` is not zero, and take the faults that the user or the workload requests.
+    pub(super) fn following(
+        self,
+        jobs: Arc<AtomicUsize>,
+        by_hand: Option<ByHand>,
+        interruptions: Option<Interruptions>,
+    ) -> Run<'r, W> {
+        Run { jobs, by_hand, interruptions, ..self }
     }
 
     /// Makes the main phase end with a time without faults, which lasts until these checks have their results.
@@ -549,10 +557,7 @@ impl<'r, W: Write> Run<'r, W> {
             || executor.next_due() <= now
             || self.places.as_ref().is_some_and(|it| it.is_waiting())
         {
-            let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
-            let (primaries, serving) = (self.cluster.primaries(), self.cluster.serving());
-            let (recovering, received) = (self.cluster.recovering(), self.cluster.take_awaited_messages());
-            let view = ClusterView { now, nodes, spares, primaries, serving, recovering, received };
+            let view = ClusterView { received: self.cluster.take_awaited_messages(), ..self.view(now) };
             self.places.iter_mut().for_each(|places| places.strike(&view, executor));
             let acts = executor.due_actions(&view);
             let of_places =
@@ -566,6 +571,20 @@ impl<'r, W: Write> Run<'r, W> {
         } else {
             executor.next_due()
         })
+    }
+
+    fn view(&self, now: Time) -> ClusterView {
+        let (nodes, spares) = (self.cluster.nodes(), self.cluster.spares());
+        let (primaries, serving) = (self.cluster.primaries(), self.cluster.serving());
+        ClusterView {
+            now,
+            nodes,
+            spares,
+            primaries,
+            serving,
+            recovering: self.cluster.recovering(),
+            received: Vec::new(),
+        }
     }
 
     /// Postpones a fault that is due while all earlier ones are repaired, until each node has shown its work. The fault might restart
@@ -623,6 +642,12 @@ impl<'r, W: Write> Run<'r, W> {
             self.workers[worker as usize].open = Some(CallName::of(&call));
             let node = node.unwrap_or_else(|| self.node_for(worker));
             self.record(Event::Invoke { process, node, call: call.clone() })?;
+
+            if let Some(step) = self.interruptions.as_ref().and_then(|it| it.step(&call)) {
+                let view = self.view(self.cluster.now());
+                let acts = Executor::new(Plan(vec![step]), view.now, self.rng.clone()).due_actions(&view);
+                acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+            }
 
             // In the final phase a client waits for a late answer itself.
             if phase == Phase::Main {

@@ -9,6 +9,7 @@ mod enclosed;
 mod executor;
 pub(crate) mod extension;
 mod first_start;
+mod interruptions;
 mod late_calls;
 mod main_loop;
 mod masked;

@@ -143,3 +143,23 @@ fn soak_a_race_has_a_script_and_becomes_a_known_finding_and_a_regression_test() 
     project.shell("sed -i 's/window(\"unwatch\")/pass/' board.py");
     assert!(project.expect(0, "replay bug.tribunal --trust").out.contains("FIXED"));
 }
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
+fn a_request_that_meets_a_database_error_must_be_all_or_nothing() {
+    let project = Project::votes("");
+    project.shell(&format!("cp '{BOARD}'/../ledger/* ."));
+    let test = "test ledger.toml --on sim --seed 1 --rate 100 --time-limit 8s";
+    assert!(project.expect(0, test).out.contains("requests with a database error"));
+    for (bug, failure) in [("split", "CR was lost"), ("retry", "the reply to EXEC was lost")] {
+        let found = project.expect(1, &format!("{test} --set bug={bug}")).out;
+        assert!(
+            found.contains("not all or nothing: POST /{space}/transfers") && found.contains(failure),
+            "{found}"
+        );
+    }
+
+    assert!(project.expect(254, "test ledger.toml --on local").err.contains("--on sim"));
+    project.shell("sed -i 's/^database.*/database = \"bd\"/' ledger.toml");
+    assert!(project.expect(254, test).err.contains("\"bd\""));
+}

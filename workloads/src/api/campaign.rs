@@ -92,6 +92,7 @@ pub async fn run(
         writes,
         ..Outline::default()
     };
+    let has_database = options.database.is_some();
     let drawer =
         Drawer::new(options, &described.base, &[&templates.setup[..], &templates.writes].concat(), rng);
     let (knowledge, scene, tried) =
@@ -108,7 +109,7 @@ pub async fn run(
         has_set_up: false,
     };
     campaign.log_in(outline).await?;
-    campaign.explore().await;
+    campaign.explore(has_database).await;
     Ok(())
 }
 
@@ -176,7 +177,7 @@ impl Campaign<'_> {
         Ok(())
     }
 
-    async fn explore(&mut self) {
+    async fn explore(&mut self, has_database: bool) {
         // Redis executes one command at a time.
         while self.session.conditions.speaks_redis && self.session.progress() < 1.0 {
             self.fill().await;
@@ -190,6 +191,22 @@ impl Campaign<'_> {
             }
         }
         self.session.settle().await;
+
+        // A failure could also hit the background work of a pair, so these experiments have a time of their own.
+        if has_database && self.session.is_concurrent() {
+            let mut writes =
+                Vec::from_iter((0..self.knowledge.len()).filter(|it| self.knowledge[*it].successes > 0));
+            self.drawer.rng.shuffle(&mut writes);
+            for (round, write) in
+                (0..3).flat_map(|round| writes.iter().map(move |it| (round, *it))).collect::<Vec<_>>()
+            {
+                if self.session.progress() < 0.65 {
+                    self.try_interruptions(write, round).await;
+                    self.session.catch_up().await;
+                }
+            }
+            self.session.settle().await;
+        }
 
         let mut turn = 0;
         while self.session.progress() < 1.0 {
@@ -332,11 +349,12 @@ impl Campaign<'_> {
 
     /// Makes writes of one group in a space, which is then compared at rest.
     async fn fill(&mut self) {
-        let (mut episode, first) = (self.begin().await, self.rare_write(|_| 1.0));
-        let group = self.templates.writes[first].group.clone();
+        let weight = |it: &Operation| (it.decisions() as f64 + 1.0).powi(2);
+        let (mut episode, mut write) = (self.begin().await, self.rare_write(weight));
+        let group = self.templates.writes[write].group.clone();
         for _ in 0..self.drawer.rng.pick(&[1, 3, 10, 30, 60]).copied().unwrap_or(1) {
-            let write = self.rare_write(|it| if it.group == group { 1.0 } else { 0.01 });
             self.attempt(&mut episode, write).await;
+            write = self.rare_write(|it| weight(it) * if it.group == group { 1.0 } else { 0.01 });
         }
         self.read(&mut episode, |it| it.group == group || it.group.is_empty()).await;
         self.session.keep(episode.space, Arc::new(episode.trial));
@@ -456,9 +474,17 @@ impl Campaign<'_> {
         let tries = |pair: [usize; 2]| f64::from(self.tried.get(&pair).copied().unwrap_or(0));
         let least = |pairs: Vec<(f64, [usize; 2])>| pairs.into_iter().min_by(|a, b| a.0.total_cmp(&b.0));
 
-        // A write with more effects has more ways to race.
+        // A write with more effects has more ways to race. One that keeps a count also shows a race that would otherwise be harmless.
         let footprints = BTreeMap::from_iter(known.iter().map(|it| (*it, self.footprint(*it))));
-        let of_itself = |it: &usize| (tries([*it; 2]) / (footprints[it].len() as f64 + 1.0).sqrt(), [*it; 2]);
+        let of_itself = |it: &usize| {
+            let write = &self.templates.writes[*it];
+            let effects = (footprints[it].len() as f64 + 1.0).sqrt().min(3.0);
+            let is_creation = super::ids::created_by(&write.name).is_some() && write.name.starts_with("POST");
+            let of_count = if self.session.evidence.keeps_count(&write.name) { 5 } else { 1 };
+            // Each two fields of an update are a pair of their own.
+            let factor = if is_creation { 1 } else { write.optional_fields().clamp(of_count, 10) };
+            (tries([*it; 2]) / (effects * factor as f64), [*it; 2])
+        };
         let (load, own) = least(known.iter().map(of_itself).collect())?;
         if load == 0.0 || turn % 2 == 1 {
             return Some(own);
@@ -537,6 +563,23 @@ impl Campaign<'_> {
         }
     }
 
+    /// Lets a first twin find a request of a write that succeeds, and fails each of its writes to the database.
+    async fn try_interruptions(&mut self, write: usize, round: u32) {
+        let (mut episode, preparation) = (self.begin().await, self.preparation([write; 2], round));
+        self.make_all(&mut episode, preparation).await;
+
+        let operation = self.templates.writes[write].name.clone();
+        let Some(drawn) = self.draw_with_objects(&mut episode, write, Some(Variation::Wide)).await else {
+            return;
+        };
+        if !episode.is_broken && self.send(&mut episode, &operation, &drawn, Role::Twin).await {
+            self.read(&mut episode, |_| true).await;
+            if !episode.is_broken && !episode.trial.reads.is_empty() {
+                self.session.interrupt(&Arc::new(episode.trial)).await;
+            }
+        }
+    }
+
     /// Lets a first twin find two requests for a pair of writes, and sends these to subjects.
     async fn try_pair(&mut self, mut pair: [usize; 2]) {
         let round = self.tried.get(&pair).copied().unwrap_or(0);
@@ -545,8 +588,8 @@ impl Campaign<'_> {
         let (mut episode, preparation) = (self.begin().await, self.preparation(pair, round));
         self.make_all(&mut episode, preparation).await;
 
-        let is_split =
-            pair[0] == pair[1] && round % 2 == 1 && self.templates.writes[pair[0]].has_optional_fields();
+        let is_split = pair[0] == pair[1]
+            && !(round as usize).is_multiple_of(self.templates.writes[pair[0]].optional_fields().clamp(1, 5));
         let Some(first) =
             self.draw_with_objects(&mut episode, pair[0], is_split.then_some(Variation::Wide)).await
         else {
@@ -554,11 +597,7 @@ impl Campaign<'_> {
         };
         first.favour(&mut episode.scene);
         let operation = &self.templates.writes[pair[1]];
-        let second = match first
-            .choices
-            .keys()
-            .nth(self.drawer.rng.below(first.choices.len().max(1) as u64) as usize)
-        {
+        let second = match first.choices.keys().cycle().nth((round - round / 4) as usize) {
             _ if pair[0] != pair[1] => self.draw_with_objects(&mut episode, pair[1], None).await,
             _ if is_split => self.drawer.draw(operation, &episode.scene, Some(Variation::Complement(&first))),
             Some(place) if round % 4 > 0 => {
@@ -581,11 +620,18 @@ impl Campaign<'_> {
         let changed = BTreeSet::from_iter(pair.iter().flat_map(|it| self.footprint(*it)).map(str::to_owned));
         self.read(&mut episode, |it| is_thorough || is_split || changed.contains(&it.name)).await;
         if !episode.is_broken && !episode.trial.reads.is_empty() {
-            let (trial, gap) = (Arc::new(episode.trial), duration.mul_f64(self.drawer.rng.fraction() / 2.0));
+            let trial = Arc::new(episode.trial);
             self.session.race(&trial, 0, Duration::ZERO, true).await;
-            self.session.race(&trial, 1, gap, false).await;
-            if pair[0] == pair[1] {
-                self.session.race(&trial, 1, Duration::ZERO, false).await;
+
+            // Equal requests reach their critical steps together. Of different ones, either may need a head start.
+            let head_starts: &[f64] = match (pair[0] == pair[1], is_split) {
+                (true, false) => &[0.0, 0.0, 0.3],
+                (true, true) => &[0.5, 0.5, 1.0, 1.0],
+                _ => &[0.5],
+            };
+            for (first, longest) in (1..).zip(head_starts) {
+                let gap = duration.mul_f64(longest * self.drawer.rng.fraction());
+                self.session.race(&trial, first, gap, false).await;
             }
         }
     }

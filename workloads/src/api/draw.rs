@@ -272,7 +272,9 @@ impl Drawing<'_> {
 
     fn one_of(&mut self, field: &Field, values: &[Json], place: &str) -> Option<Json> {
         let mut weights = vec![1.0; values.len()];
-        let names_object = !matches!(self.encoding, Encoding::Json | Encoding::Form(_));
+        // The words of a command with many values are numbers and positions, and no names.
+        let is_quantity = self.encoding == Encoding::Words && values.len() > 4;
+        let names_object = !matches!(self.encoding, Encoding::Json | Encoding::Form(_)) && !is_quantity;
         let name = format!(
             "{}/{}",
             field.collection.as_deref().filter(|_| field.name.len() <= 2).unwrap_or_default(),
@@ -302,6 +304,7 @@ impl Drawing<'_> {
             let (place, is_in_body) = (format!("{place}.{}", field.name), self.encoding == Encoding::Json);
             let presence = format!("{place}?");
             let chance = match self.variation {
+                _ if self.encoding == Encoding::Words => (1.0 / optional).min(0.7),
                 _ if !is_in_body => 0.3,
                 Some(Variation::Complement(drawn))
                     if drawn.choices.get(&presence) == Some(&1) && optional > 1.0 =>

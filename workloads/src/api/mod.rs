@@ -48,6 +48,8 @@ pub struct ApiWorkload {
     pub headers: BTreeMap<String, String>,
     values: BTreeMap<String, Values>,
     ignore: Vec<String>,
+    /// The role or the node whose writes are failed one by one.
+    pub database: Option<String>,
     /// How long background work may take.
     pub settle: Option<Json>,
 }

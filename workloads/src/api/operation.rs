@@ -75,8 +75,26 @@ impl Operation {
         })
     }
 
-    pub fn has_optional_fields(&self) -> bool {
-        self.fields().filter(|it| !it.is_required).count() > 1
+    pub fn optional_fields(&self) -> usize {
+        self.fields().filter(|it| !it.is_required).count()
+    }
+
+    /// Returns the number of decisions that make one of its requests. An operation with more of them needs more tries.
+    pub fn decisions(&self) -> usize {
+        self.fields().map(|it| it.shape.decisions()).sum()
+    }
+}
+
+impl Shape {
+    fn decisions(&self) -> usize {
+        match self {
+            Shape::Scalar(values) | Shape::Choice(values) => (values.len() > 1).into(),
+            Shape::Object(fields) | Shape::Sequence(fields) => {
+                fields.iter().map(|it| usize::from(!it.is_required) + it.shape.decisions()).sum()
+            }
+            Shape::List(element) => element.decisions(),
+            Shape::OneOf(shapes) => 1 + shapes.iter().map(Shape::decisions).sum::<usize>(),
+        }
     }
 }
 

@@ -72,7 +72,9 @@ pub async fn run(
         if session.progress() >= 1.0 || trials.len() == 1 && !session.found.is_empty() {
             break;
         }
-        if !trial.pair.is_empty() {
+        if requests.iter().any(|it| it.is_interrupted && it.trial == trial.number) {
+            session.interrupt(trial).await;
+        } else if !trial.pair.is_empty() {
             session.race(trial, round, Duration::from_millis(GAPS[round % GAPS.len()]), round % 3 == 2).await;
         } else if round * trials.len() < AT_REST
             && let Some(space) = session.prepare(trial).await

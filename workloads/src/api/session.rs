@@ -3,8 +3,8 @@
 use super::script::Clients;
 use super::{Conditions, draw, ids};
 use checkers::own_model::{
-    Answer, Assessment, Evidence, Need, Outline, Request, Role, Sent, Step, Wait, pairs, replace_symbols,
-    rest,
+    Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, pairs,
+    replace_symbols, rest,
 };
 use history::internal::{Fault, STRIKE};
 use history::{Event, NodeId, Rng, Time};
@@ -14,6 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(50);
+
+/// The largest number of writes to the database that are failed for one request.
+const MAX_WRITES: u32 = 40;
 
 /// How long the final phase goes on. The harness allows a minute.
 const FINAL_TIME: Duration = Duration::from_secs(50);
@@ -218,7 +221,7 @@ impl Session {
         }
         let in_body = |text: &str| text.replace('\\', r"\\").replace('"', "\\\"");
         let sent = Sent { line: filled(&own.line, draw::escaped), headers, body: filled(&own.body, in_body) };
-        Request { sent, role, space: space.to_owned(), step: step.clone(), trial, is_drawn: false }
+        Request { sent, role, space: space.to_owned(), step: step.clone(), trial, ..Request::default() }
     }
 
     async fn send(&mut self, node: NodeId, request: Request) -> Option<Answer> {
@@ -308,9 +311,39 @@ impl Session {
         calls.rotate_left(first % trial.pair.len());
         self.clients.call(calls, gap).await;
         self.follow_events();
-        self.touched.insert(space.clone(), self.clock.time);
+        self.add_subject(trial, space, if is_thorough { Wait::Settled } else { Wait::None });
+    }
 
-        let wait = if is_thorough { Wait::Settled } else { Wait::None };
+    /// Sends the one request of a trial to new subjects, and fails another of its writes to the database each time.
+    pub async fn interrupt(&mut self, trial: &Arc<Trial>) {
+        for failure in
+            (1..=MAX_WRITES).flat_map(|nth| [Interruption::Lose(nth), Interruption::LoseReply(nth)])
+        {
+            let Some(space) = self.prepare(trial).await.filter(|_| self.progress() < 1.0) else { return };
+            // The failure is not meant for the background work of the setup.
+            self.pause().await;
+            self.clients.call(vec![(self.node(0), failure.call())], Duration::ZERO).await;
+            self.pause().await;
+
+            let request = self.request(&space, trial.number, &trial.pair[0], Role::Subject);
+            self.send(self.node(0), Request { is_interrupted: true, ..request }).await;
+            self.clients.call(vec![(self.node(0), Interruption::Repair.call())], Duration::ZERO).await;
+            while self.evidence.is_interrupting() && !self.is_over() {
+                self.pause().await;
+            }
+
+            if self.evidence.spaces[&space].failure.is_none() {
+                return;
+            }
+            // A pool may hand out the broken connection once more.
+            self.send_probe().await;
+            self.add_subject(trial, space, Wait::None);
+        }
+    }
+
+    /// Has a subject assessed, beginning with a look that waits so long.
+    fn add_subject(&mut self, trial: &Arc<Trial>, space: String, wait: Wait) {
+        self.touched.insert(space.clone(), self.clock.time);
         let needs = vec![Need::Look { space: space.clone(), node: self.node(0), wait }];
         self.tasks.push_back(Task { trial: Arc::clone(trial), space, needs, epoch: self.evidence.epoch });
     }

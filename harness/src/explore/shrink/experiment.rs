@@ -44,7 +44,10 @@ pub fn of(whole: &Candidate, spec: &TestSpec, anomaly: &Anomaly, history: &Histo
     for step in &mut part.faults {
         step.at = Time::ZERO + part.time + step.at.since(faults[0]);
     }
-    if let Some(sent) = sent {
+    // The workload requests the failures of its database itself.
+    let is_interrupted =
+        part.operations.main.iter().any(|it| Request::of(&it.call).is_some_and(|it| it.is_interrupted));
+    if let Some(sent) = sent.filter(|_| !is_interrupted) {
         let until = Time::ZERO + sent.since(begin);
         part.faults = whole.clone().truncate_after(until).beginning_at(until).faults;
     }
