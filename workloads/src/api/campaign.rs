@@ -21,6 +21,9 @@ const SURVEY_WRITES: usize = 16;
 /// The number of pairs between two later surveys.
 const PAIRS_PER_SURVEY: u32 = 30;
 
+/// The share of a run after which no more writes to the database are failed.
+const END_OF_INTERRUPTIONS: f64 = 0.7;
+
 /// How often a refused write is drawn again.
 const TRIES: usize = 3;
 
@@ -200,7 +203,7 @@ impl Campaign<'_> {
             for (round, write) in
                 (0..3).flat_map(|round| writes.iter().map(move |it| (round, *it))).collect::<Vec<_>>()
             {
-                if self.session.progress() < 0.65 {
+                if self.session.progress() < END_OF_INTERRUPTIONS {
                     self.try_interruptions(write, round).await;
                     self.session.catch_up().await;
                 }
@@ -575,7 +578,7 @@ impl Campaign<'_> {
         if !episode.is_broken && self.send(&mut episode, &operation, &drawn, Role::Twin).await {
             self.read(&mut episode, |_| true).await;
             if !episode.is_broken && !episode.trial.reads.is_empty() {
-                self.session.interrupt(&Arc::new(episode.trial)).await;
+                self.session.interrupt(&Arc::new(episode.trial), END_OF_INTERRUPTIONS).await;
             }
         }
     }

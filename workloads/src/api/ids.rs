@@ -34,11 +34,12 @@ pub fn words(name: &str) -> Vec<String> {
     spaced.split_whitespace().map(singular).collect()
 }
 
-/// Returns the kind of object that an operation may create: `label` for `POST /labels` and for `POST /labels/create`.
+/// Returns the kind of object that an operation may create: `label` for `POST /labels`, `POST /labels/create` and `POST /labels/{name}`.
 pub fn created_by(operation: &str) -> Option<String> {
     let path =
         operation.strip_prefix("POST ").or(operation.strip_prefix("PUT "))?.split(['?', '#']).next()?;
-    let last = path.rsplit('/').find(|it| !["", "create", "new", "add"].contains(it))?;
+    let has_name = operation.starts_with("POST") && path.ends_with('}');
+    let last = path.rsplit('/').skip(has_name.into()).find(|it| !["", "create", "new", "add"].contains(it))?;
     (!last.contains('{')).then(|| words(last).concat())
 }
 

@@ -73,7 +73,7 @@ pub async fn run(
             break;
         }
         if requests.iter().any(|it| it.is_interrupted && it.trial == trial.number) {
-            session.interrupt(trial).await;
+            session.interrupt(trial, 1.0).await;
         } else if !trial.pair.is_empty() {
             session.race(trial, round, Duration::from_millis(GAPS[round % GAPS.len()]), round % 3 == 2).await;
         } else if round * trials.len() < AT_REST

@@ -314,12 +314,13 @@ impl Session {
         self.add_subject(trial, space, if is_thorough { Wait::Settled } else { Wait::None });
     }
 
-    /// Sends the one request of a trial to new subjects, and fails another of its writes to the database each time.
-    pub async fn interrupt(&mut self, trial: &Arc<Trial>) {
+    /// Sends the one request of a trial to new subjects, and fails another of its writes to the database each time. It stops at the
+    /// progress `until`.
+    pub async fn interrupt(&mut self, trial: &Arc<Trial>, until: f64) {
         for failure in
             (1..=MAX_WRITES).flat_map(|nth| [Interruption::Lose(nth), Interruption::LoseReply(nth)])
         {
-            let Some(space) = self.prepare(trial).await.filter(|_| self.progress() < 1.0) else { return };
+            let Some(space) = self.prepare(trial).await.filter(|_| self.progress() < until) else { return };
             // The failure is not meant for the background work of the setup.
             self.pause().await;
             self.clients.call(vec![(self.node(0), failure.call())], Duration::ZERO).await;
