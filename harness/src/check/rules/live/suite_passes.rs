@@ -44,7 +44,9 @@ impl Watch {
 
         if self.check.expects_recovery {
             let usual = Duration::from_millis(looks.suite.baseline.milliseconds);
-            self.check.timeout = self.check.timeout.min(10 * usual + PATIENCE);
+            // In virtual time, a long pass mostly sleeps, and no load makes that slower.
+            let slowest = if is_inside() { (10 * usual).min(2 * usual + PATIENCE) } else { 10 * usual };
+            self.check.timeout = self.check.timeout.min(slowest + PATIENCE);
         }
         if self.repeat_under_faults(&mut looks, repaired) && looks.error.is_none() {
             self.await_recovery(&mut looks);
@@ -143,8 +145,9 @@ impl Watch {
             // Waiting brings no node back. But the first pass may also have met stale connections.
             let is_repeated = number > 0
                 && looks.suite.failed.last().is_some_and(|it| it.failures.len() == failed.failures.len());
+            let has_hung = failed.end.since(failed.begin) >= self.check.timeout;
             looks.suite.failed.push(failed);
-            if is_repeated && self.has_lost_node.load(Ordering::Relaxed) {
+            if (is_repeated || has_hung) && self.has_lost_node.load(Ordering::Relaxed) {
                 break;
             }
         }

@@ -5,10 +5,10 @@
 use crate::virtual_time::requests::Host;
 use std::collections::BTreeMap;
 
-/// After so many equal requests, each further one is delayed.
+/// After so many equal requests, each further one is delayed by a millisecond more.
 const REPETITIONS: u32 = 100;
-/// That delay, and the longest time between two requests that is no pause, in nanoseconds.
-const DELAY: u64 = 50_000_000;
+/// The longest delay, which TCP does not yet take for a loss, and the longest time between two requests that is no pause, in nanoseconds.
+const DELAY: u64 = 150_000_000;
 const PAUSE: u64 = 4_000_000;
 /// Larger segments may be parts of an upload.
 const LONGEST_REQUEST: usize = 1_000;
@@ -36,7 +36,7 @@ impl BusyPolls {
         } else {
             (streak.request, streak.repetitions) = (request.to_vec(), 0);
         }
-        streak.left = if streak.repetitions >= REPETITIONS { now + DELAY } else { now };
+        streak.left = now + DELAY.min(u64::from(streak.repetitions.saturating_sub(REPETITIONS)) * 1_000_000);
         streak.left
     }
 }
@@ -56,6 +56,6 @@ mod tests {
             };
             (0..150).filter(is_delayed).count()
         };
-        assert_eq!([delayed(1, PAUSE), delayed(2, PAUSE), delayed(1, 2 * PAUSE)], [50, 0, 0]);
+        assert_eq!([delayed(1, PAUSE), delayed(2, PAUSE), delayed(1, 2 * PAUSE)], [49, 0, 0]);
     }
 }
