@@ -261,3 +261,10 @@ fn soak_a_search_finds_each_bug_of_the_small_servers_and_none_in_their_sound_twi
         assert_eq!(verdicts.flatten().filter(|it| it["verdict"] == "valid").count(), 100, "{build}");
     }
 }
+
+#[test]
+#[ignore = "real: needs ptrace and namespaces"]
+fn a_search_of_a_system_that_never_starts_ends_after_three_runs() {
+    let said = sets("true").expect(255, "search sets.toml --jobs 1 --seeds 9 -- --set program=false").out;
+    assert!(said.contains("3 runs: 0 valid"), "{said}");
+}

@@ -84,6 +84,8 @@ struct Shared {
     left: VecDeque<(usize, Vec<String>)>,
     done: usize,
     invalid: usize,
+    /// The number of tests that have ended with an error of the harness.
+    errors: usize,
     /// The number of anomalies of each combination, which is a test without its seed.
     anomalies: BTreeMap<Vec<String>, u32>,
     /// Ends the sweep.
@@ -215,6 +217,7 @@ impl Sweep {
             left: self.left.clone(),
             done: 0,
             invalid: 0,
+            errors: 0,
             anomalies: BTreeMap::new(),
             failure: None,
         };
@@ -295,7 +298,11 @@ impl Sweep {
         let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             let mut state = lock();
+            // A search would spend its whole budget on a system that never starts.
+            let is_hopeless =
+                self.guidance.is_some() && state.errors == state.done && state.errors >= 3 * self.specs.len();
             let is_over = stop.load(Ordering::Relaxed)
+                || is_hopeless
                 || state.failure.is_some()
                 || limits.time_budget.is_some_and(|budget| begun.elapsed() >= budget)
                 || limits.fail_fast && state.invalid > 0;
@@ -326,6 +333,7 @@ impl Sweep {
             Ok(line) if is_stopped && line.verdict != Conclusion::Invalid => state.left.push_back(test),
             Ok(line) => {
                 state.done += 1;
+                state.errors += usize::from(line.verdict == Conclusion::Error);
                 if line.verdict == Conclusion::Invalid && !self.known.excuses(&line) {
                     state.invalid += 1;
                     state.count(&line);
