@@ -4,7 +4,8 @@ permissions:
   contents: read
 jobs:
   ci:
-    timeout-minutes: 30
+    # A run without the cache takes about half of this on two cores.
+    timeout-minutes: 60
     runs-on: ubuntu-latest
     container:
       image: rust:1-bookworm
@@ -14,4 +15,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/tools
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/run
