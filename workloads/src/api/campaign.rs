@@ -583,10 +583,19 @@ impl Campaign<'_> {
         }
     }
 
-    /// Lets a first twin find two requests for a pair of writes, and sends these to subjects.
-    async fn try_pair(&mut self, mut pair: [usize; 2]) {
+    /// Makes the next round of a pair of writes. Each round of a write with itself varies something else, so a refusal must not skip it.
+    async fn try_pair(&mut self, pair: [usize; 2]) {
         let round = self.tried.get(&pair).copied().unwrap_or(0);
         self.tried.insert(pair, round + 1);
+        for _ in 0..if pair[0] == pair[1] { TRIES } else { 1 } {
+            if self.try_round(pair, round).await {
+                break;
+            }
+        }
+    }
+
+    /// Lets a first twin find two requests for a pair of writes, and sends these to subjects. Returns whether it has found them.
+    async fn try_round(&mut self, mut pair: [usize; 2], round: u32) -> bool {
         self.drawer.rng.shuffle(&mut pair);
         let (mut episode, preparation) = (self.begin().await, self.preparation(pair, round));
         self.make_all(&mut episode, preparation).await;
@@ -596,7 +605,7 @@ impl Campaign<'_> {
         let Some(first) =
             self.draw_with_objects(&mut episode, pair[0], is_split.then_some(Variation::Wide)).await
         else {
-            return;
+            return false;
         };
         first.favour(&mut episode.scene);
         let operation = &self.templates.writes[pair[1]];
@@ -608,12 +617,12 @@ impl Campaign<'_> {
             }
             _ => Some(first.clone()),
         };
-        let Some(second) = second.filter(|_| !episode.is_broken) else { return };
+        let Some(second) = second.filter(|_| !episode.is_broken) else { return false };
 
         let ([one, other], begin) =
             (pair.map(|it| self.templates.writes[it].name.clone()), self.session.now());
         if !self.send(&mut episode, &one, &first, Role::Twin).await {
-            return;
+            return false;
         }
         self.send(&mut episode, &other, &second, Role::Twin).await;
         let duration = self.session.now().since(begin) / 2;
@@ -637,5 +646,6 @@ impl Campaign<'_> {
                 self.session.race(&trial, first, gap, false).await;
             }
         }
+        true
     }
 }
