@@ -47,7 +47,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 5] = [
     (
         "Learn more",
         &[
-            ("list", "List systems, workloads, faults, targets, known bugs and models"),
+            ("list", "List systems, workloads, faults, targets, planted bugs and models"),
             ("bench", "Measure the speed of checkers, protocols or clients"),
         ],
     ),
@@ -127,7 +127,7 @@ fn with_own_defaults(command: Command) -> Command {
             .default_value(AUTO_SEEDS)
             .help("Seeds: a number of them, a range, or auto for those after the corpus"),
         "time_budget" => option.help("Start no test after this time [default: 10m]"),
-        "jobs" => option.help("Number of tests at the same time [default: one per processor]"),
+        "jobs" => option.help("Number of tests at the same time [default: one per CPU]"),
         "options" => option.help("Options of `tribunal test` for every run"),
         _ => option,
     })

@@ -64,7 +64,7 @@ pub struct CheckArgs {
     #[arg(long, default_value = "60s", value_parser = nemesis::duration, value_name = "DURATION", allow_negative_numbers = true)]
     pub time_budget: Duration,
     /// Memory limit for checking one history; beyond it the verdict is `unknown` [default: half of the memory that the
-    /// machine or the control group has left]
+    /// machine or the cgroup has left]
     #[arg(long, value_parser = byte_size::parse, value_name = "BYTES")]
     pub memory_budget: Option<usize>,
     /// Input format: auto, jsonl, compact, edn, json, csv, log, dbcop, plume or awdit

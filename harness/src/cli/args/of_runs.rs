@@ -122,7 +122,7 @@ pub struct ShrinkArgs {
   tribunal sweep raft --seeds 1000
   tribunal sweep raft multipaxos --seeds 1-200 --workload register,append -- --time-limit 60s
   tribunal sweep --bug all --max-anomalies 5 -- --black-box
-      how many seeds it takes until clients notice each known bug
+      how many seeds it takes until clients notice each planted bug
   tribunal sweep --suite suite.toml --shard auto
       one of several machines; `tribunal merge` combines their results
   tribunal sweep --resume store/sweep-20260314T092653
@@ -147,10 +147,10 @@ pub struct SweepArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["systems", "seeds", "workload", "bug", "options"])]
     pub suite: Option<PathBuf>,
     /// Run only one part of the tests: 2/5 for the second of five parts, or auto to read this from variables of GitLab,
-    /// CircleCI, Buildkite or Slurm. In a Kubernetes Job of your own, add the number of parts: auto/5
+    /// CircleCI, Buildkite or Slurm. In your own Kubernetes Job, add the number of parts: auto/5
     #[arg(long, value_name = "PART")]
     pub shard: Option<String>,
-    /// Number of tests at the same time [default: one per processor with --on sim or vm, else 1]
+    /// Number of tests at the same time [default: one per CPU with --on sim or vm, else 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
     /// Start no test after this time; tests in progress are completed

@@ -22,7 +22,7 @@ use workloads::KeyDistribution;
   tribunal test raft --on sim --time-limit 60s --seed 7
       the same in the simulator; the same seed repeats the run exactly
   tribunal test raft --on sim --bug stale-local-reads
-      a cluster with a known bug: exit code 1 and an explanation of the anomaly
+      a cluster with a planted bug: exit code 1 and an explanation of the anomaly
   tribunal test raft --nemesis kill --nodes 3 --rate 1000 --time-limit 2m
   tribunal test raft --nemesis partition:ring,kill:loop:primaries,kill@new-leader,clock:strobe
       ring partitions, crash loops of the leader, kills of each newly elected leader, clocks that jump back and forth
@@ -40,7 +40,7 @@ pub struct TestArgs {
     /// Set the option KEY in the `[client]` section of the system's definition to VALUE; can be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = passwords::client_option, help_heading = "System", hide_short_help = true)]
     pub client_option: Vec<String>,
-    /// Enable a known bug in the system (see `tribunal list bugs`)
+    /// Enable a planted bug in the system (see `tribunal list bugs`)
     #[arg(long, alias = "flaw", value_name = "NAME", help_heading = "System")]
     pub bug: Option<String>,
     /// Workload to run (see `tribunal list workloads`) [default: `commit` for atomic commitment protocols, otherwise the

@@ -326,7 +326,7 @@ fn combinations(args: &PlanOptions, options: &[String]) -> Result<Vec<Combinatio
     let combinations: Vec<Combination> =
         systems.iter().map(of_bugs).filter(|combination| !combination.bugs.is_empty()).collect();
     match combinations.is_empty() {
-        true => Err(HarnessError::new("use --bug all", "these systems have no known bugs")),
+        true => Err(HarnessError::new("use --bug all", "these systems have no planted bugs")),
         false => Ok(combinations),
     }
 }

@@ -74,7 +74,7 @@ impl Window {
         let end = begin_of(operations.end).unwrap_or(last).max(begin);
         let note = (!whole).then(|| {
             let (from, to) = (operations.start + 1, operations.end);
-            format!("The time line shows the operations {from} to {to} of {count}.")
+            format!("The timeline shows the operations {from} to {to} of {count}.")
         });
         // The longest time must fit into a column; 71 minutes are the limit for microseconds.
         let length = end.0 - begin.0;

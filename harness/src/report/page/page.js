@@ -763,7 +763,7 @@ function timeline() {
     target.setAttribute("aria-pressed", target.getAttribute("aria-pressed") !== "true"); redraw(); } }, "messages");
   pointer();
   const sample = (style, text) => make("span", {}, make("i", { style }), text);
-  return make("section", {}, make("h2", {}, "Time line"),
+  return make("section", {}, make("h2", {}, "Timeline"),
     make("p", { class: "soft legend" }, sample("background: #4477aa", "ok"), sample("background: #a8adb3; height: 5px", "fail"),
       sample("border-color: #c98a00", "unknown"), sample("border: 2px solid #cc3311", "in the anomaly"), meta.leaders.length ? sample("background: var(--leading)", meta.leader) : null),
     make("div", { class: "row" }, field, make("button", { onclick: () => next(-1) }, "↑"), make("button", { onclick: () => next(1) }, "↓"), make("span", { id: "found", class: "soft" }),
