@@ -74,7 +74,7 @@ fn soak_documented_findings_are_found_in_the_systems_of_conda_forge() {
 }
 
 #[test]
-#[ignore = "soak: installs DuckDB, OmniPaxos, PostgreSQL, PySyncObj and RabbitMQ, and runs the new findings with their controls"]
+#[ignore = "soak: installs seven systems, and runs the new findings with their controls"]
 fn soak_new_findings_are_found_and_their_controls_are_valid() {
-    assert_eq!(run_documented(NEW, "examples", &install(NEW, "omnipaxos-node")), [10, 10]);
+    assert_eq!(run_documented(NEW, "examples", &install(NEW, "omnipaxos-node")), [12, 12]);
 }
