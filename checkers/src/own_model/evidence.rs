@@ -132,7 +132,8 @@ impl Evidence {
 
     fn complete(&mut self, request: Request, node: NodeId, event: usize, outcome: &Outcome) {
         // A service may refuse one request of a pair with 503, because the other has its lock.
-        let is_refusal = |it: &Answer| request.is_interrupted || request.role == Role::Subject && it.status == 503;
+        let is_refusal =
+            |it: &Answer| request.is_interrupted || request.role == Role::Subject && it.status == 503;
         let answer = Answer::of(outcome).or_else(|| Answer::of_any_status(outcome).filter(is_refusal));
         let is_calm = self.is_calm();
         let count = self.counts.entry(request.step.operation.clone()).or_default();

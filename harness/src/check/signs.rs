@@ -169,6 +169,8 @@ pub fn symptoms(checker: &str, anomaly @ Anomaly { name, story, .. }: &Anomaly) 
 pub fn title(checker: &str, name: &str) -> String {
     match checker {
         _ if checker == name => name.to_owned(),
+        // It is the same bug as before the end of the history.
+        rules::recovery::NAME if name.starts_with("unexpected exit") => format!("deaths: {name}"),
         OF_COMMAND => format!("suite: {name}"),
         _ => format!("{checker}: {name}"),
     }

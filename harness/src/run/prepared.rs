@@ -372,9 +372,9 @@ impl PreparedTest {
         let mut reports = with_nodes(&self.assembly.application.nodes, finish);
 
         let is_violated = reports.iter().any(|report| report.verdict == Verdict::Invalid);
-        if obstacle.is_none() && !is_violated {
+        if obstacle.is_none() {
             reports.extend(with_nodes(&self.assembly.application.nodes, || {
-                self.check_recovery(&history, cluster, stop)
+                self.check_recovery(&history, cluster, is_violated, stop)
             }));
         }
         if !reports.is_empty() && self.run_directory.write_json(CHECKS_FILE, &reports).is_err() {

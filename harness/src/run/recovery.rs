@@ -38,15 +38,23 @@ impl super::assembly::Assembly {
 }
 
 impl PreparedTest {
-    /// Returns a report if the system does not work after the complete run with this history.
+    /// Returns a report if the system does not work after the complete run with this history. If another check `is_violated`, waiting
+    /// would add nothing.
     pub(super) fn check_recovery(
         &self,
         history: &History,
         cluster: &mut dyn Cluster,
+        is_violated: bool,
         stop: &AtomicBool,
     ) -> Option<Report> {
         let assembly = &self.assembly;
-        if !assembly.checks_recovery() || fault_spans(history).iter().all(|it| it.is_skipped()) {
+        if assembly.checks.iter().any(|it| matches!(it.method, Method::Suite { .. }))
+            && let Some(report) = recovery::late_exits(history, cluster)
+        {
+            return Some(report);
+        }
+        if is_violated || !assembly.checks_recovery() || fault_spans(history).iter().all(|it| it.is_skipped())
+        {
             return None;
         }
 

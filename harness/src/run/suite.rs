@@ -46,6 +46,9 @@ impl PreparedTest {
         reporter: &mut dyn Reporter,
         stop: &AtomicBool,
     ) {
+        let has_lost_node =
+            history.entries().iter().any(|it| matches!(it.event, history::Event::Died { .. }))
+                || reports.iter().any(|it| it.checker == crate::check::rules::recovery::NAME);
         let report = reports.iter_mut().find(|it| it.checker == OF_COMMAND && it.verdict == Verdict::Invalid);
         let check =
             self.assembly.checks.iter().find(|it| it.name == OF_COMMAND && it.suite.interrupt.is_none());
@@ -55,9 +58,7 @@ impl PreparedTest {
         let (Some(report), Some(check), Some(mut log)) = (report, check, log) else { return };
 
         for moment in log.interruptions(&fault_attempts(history)).into_iter().take(CONTROLS) {
-            if !log.may_have_leftovers()
-                || history.entries().iter().any(|it| matches!(it.event, history::Event::Died { .. }))
-            {
+            if !log.may_have_leftovers() || has_lost_node {
                 break;
             }
             reporter.status("a control run checks whether the interrupted suite has left data behind");

@@ -151,7 +151,7 @@ fn a_request_that_meets_a_database_error_must_be_all_or_nothing() {
     project.shell(&format!("cp '{BOARD}'/../ledger/* ."));
     let test = "test ledger.toml --on sim --seed 1 --rate 100 --time-limit 8s";
     assert!(project.expect(0, test).out.contains("requests with a database error"));
-    for (bug, failure) in [("split", "CR was lost"), ("retry", "the reply to EXEC was lost")] {
+    for (bug, failure) in [("split", "CR was lost"), ("retry", "the reply to DECR was lost")] {
         let found = project.expect(1, &format!("{test} --set bug={bug}")).out;
         assert!(
             found.contains("not all or nothing: POST /{space}/transfers") && found.contains(failure),
@@ -159,7 +159,7 @@ fn a_request_that_meets_a_database_error_must_be_all_or_nothing() {
         );
     }
 
-    assert!(project.expect(254, "test ledger.toml --on local").err.contains("--on sim"));
+    assert!(project.expect(254, "test ledger.toml --on local").err.contains("--on netns"));
     project.shell("sed -i 's/^database.*/database = \"bd\"/' ledger.toml");
     assert!(project.expect(254, test).err.contains("\"bd\""));
 }

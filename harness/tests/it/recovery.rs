@@ -54,3 +54,26 @@ fn soak_a_search_finds_and_shrinks_each_stall() {
         assert!(said.contains("the system recovers: ") && said.contains("smallest:"), "{said}");
     }
 }
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_node_that_exits_during_the_pass_after_the_repair_is_noticed() {
+    let project = Project::votes(
+        r#"name = "short-lived"
+        nodes = 1
+        settings.life = 9
+        [[process]]
+        name = "server"
+        start = ["timeout", "{{ settings.life }}", "python3", "-m", "http.server"]
+        ports.client = 8000"#,
+    );
+    project.write("plan.json", r#"[["100ms", "kill:n1"], ["500ms", "repair:kill"]]"#);
+    project.write("suite.sh", "curl -s $TRIBUNAL_HOST_N1:8000/absent; [ $(date +%-S) -lt 2 ] || sleep 5");
+    let test = |life| {
+        format!(
+            "test app.toml --on sim --seed 1 --time-limit 3s --plan plan.json --expect recovery --set life={life} -- sh suite.sh"
+        )
+    };
+    assert!(project.expect(1, &test(9)).out.contains("a node has exited after the repairs"));
+    project.expect(0, &test(99));
+}

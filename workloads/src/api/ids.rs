@@ -39,7 +39,8 @@ pub fn created_by(operation: &str) -> Option<String> {
     let path =
         operation.strip_prefix("POST ").or(operation.strip_prefix("PUT "))?.split(['?', '#']).next()?;
     let has_name = operation.starts_with("POST") && path.ends_with('}');
-    let last = path.rsplit('/').skip(has_name.into()).find(|it| !["", "create", "new", "add"].contains(it))?;
+    let last =
+        path.rsplit('/').skip(has_name.into()).find(|it| !["", "create", "new", "add"].contains(it))?;
     (!last.contains('{')).then(|| words(last).concat())
 }
 

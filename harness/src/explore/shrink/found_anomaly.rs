@@ -49,7 +49,9 @@ impl WantedAnomaly {
         of_checker
             .flat_map(|report| &report.anomalies)
             // Earlier versions gave each failure of a suite the name of its check.
-            .filter(move |anomaly| (anomaly.name == self.name || self.name == self.checker) && has_symptom(anomaly))
+            .filter(move |anomaly| {
+                (anomaly.name == self.name || self.name == self.checker) && has_symptom(anomaly)
+            })
     }
 }
 

@@ -44,11 +44,15 @@ impl Occurrence {
             _ => None,
         }));
         let exposures = |nodes: &[NodeId]| {
-            BTreeSet::from_iter(nodes.iter().map(|node| Vec::from_iter(faults.iter().map(|it| exposure(it, *node)))))
+            BTreeSet::from_iter(
+                nodes.iter().map(|node| Vec::from_iter(faults.iter().map(|it| exposure(it, *node)))),
+            )
         };
 
-        let is_near = |(own, other): (Duration, Duration)| own.abs_diff(other + candidate.skipped) <= TOLERANCE;
-        faults.is_empty() || self.time.zip(time).is_none_or(is_near) && exposures(&self.nodes) == exposures(&nodes())
+        let is_near =
+            |(own, other): (Duration, Duration)| own.abs_diff(other + candidate.skipped) <= TOLERANCE;
+        faults.is_empty()
+            || self.time.zip(time).is_none_or(is_near) && exposures(&self.nodes) == exposures(&nodes())
     }
 }
 

@@ -1,8 +1,8 @@
 //! Runs the candidates of a shrinker, within its budget.
 
-use super::occurrence::{self, Occurrence};
 use super::candidate::Candidate;
 use super::found_anomaly::{FoundAnomaly, WantedAnomaly};
+use super::occurrence::{self, Occurrence};
 use super::{Limits, size_text};
 use crate::backends::{Cost, Properties};
 use crate::run::{Executor, RunResult, Simulated, Test};
@@ -149,7 +149,9 @@ impl Trials {
             let found = run.map(|Simulated { reports, history, .. }| {
                 let anomaly = wanted.among(&reports).find(|anomaly| {
                     let nodes = || test.nodes_of(anomaly, &history, is_traced);
-                    recorded.iter().all(|it| it.is_repeated(candidate, occurrence::time_of(anomaly, &history), nodes))
+                    recorded
+                        .iter()
+                        .all(|it| it.is_repeated(candidate, occurrence::time_of(anomaly, &history), nodes))
                 })?;
                 Some(FoundAnomaly::new(anomaly, &history, candidate.clients))
             });

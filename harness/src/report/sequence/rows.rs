@@ -141,8 +141,7 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
             }
         } else {
             let loses = |row: &Row| !row.lost.is_empty() && (fault.at..until).contains(&row.time);
-            if is_needed || fault.kind == FaultKind::Partition && rows.iter().any(loses)
-            {
+            if is_needed || fault.kind == FaultKind::Partition && rows.iter().any(loses) {
                 let end = fault.until.map(|it| format!(", until {it}")).unwrap_or_default();
                 added.push(Row::new(
                     fault.at,

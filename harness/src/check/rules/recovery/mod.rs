@@ -3,8 +3,11 @@
 //! This runs after the history has ended, so it changes no history. The end of the history and of the logs shows which [`Stall`]s are
 //! possible. In the simulator, where time does not depend on the load, these are then watched until they end or [`PATIENCE`] is over.
 
+mod exits;
 mod logs;
 mod probes;
+
+pub use exits::late_exits;
 
 use super::finding;
 use checkers::{Anomaly, Report, fault_spans};
