@@ -28,7 +28,7 @@ impl Interruptions {
         let failed =
             |why| HarnessError::new(format!("fail the writes of the `database` {:?}", self.database), why);
         let intent = self.intent("lose", 1).map_err(failed)?;
-        support.check(&intent.kind).map_err(|why| failed(why.to_string()))
+        support.check(&intent.kind).map_err(failed)
     }
 
     fn intent(&self, variant: &str, nth: u32) -> Result<Intent, String> {

@@ -612,7 +612,7 @@ impl Campaign<'_> {
         let second = match first.choices.keys().cycle().nth((round - round / 4) as usize) {
             _ if pair[0] != pair[1] => self.draw_with_objects(&mut episode, pair[1], None).await,
             _ if is_split => self.drawer.draw(operation, &episode.scene, Some(Variation::Complement(&first))),
-            Some(place) if round % 4 > 0 => {
+            Some(place) if !round.is_multiple_of(4) => {
                 self.drawer.draw(operation, &episode.scene, Some(Variation::OneChange(&first, place)))
             }
             _ => Some(first.clone()),

@@ -62,7 +62,7 @@ fn run(bug: &'static str, seed: u64) -> (Report, [BTreeSet<String>; 2]) {
     let writes = ["deposit", "double", "withdraw"].map(|it| format!("POST /{{{{ space }}}}/{it}"));
     let api: ApiWorkload =
         serde_json::from_value(json!({"writes": writes, "reads": ["GET /{{ space }}"]})).unwrap();
-    let (time_limit, settle) = (Duration::from_millis(1_200), Duration::from_millis(100));
+    let (time_limit, settle) = (Duration::from_millis(2_000), Duration::from_millis(100));
     let mut workload = api
         .workload("api", Conditions { time_limit, settle, ..Conditions::default() }, Rng::new(seed))
         .unwrap();

@@ -486,7 +486,7 @@ mod tests {
         assert!(line.run.as_ref().unwrap().join("history.jsonl").is_file());
 
         let (left, anomalies) = (VecDeque::new(), BTreeMap::new());
-        let mut state = Shared { left, done: 0, invalid: 0, anomalies, failure: None };
+        let mut state = Shared { left, done: 0, invalid: 0, errors: 0, anomalies, failure: None };
         for verdict in [Conclusion::Valid, Conclusion::Unknown, Conclusion::Error, Conclusion::Invalid] {
             let line = TestLine { verdict, ..line.clone() };
             sweep.finish(&mut state, (number, test.clone()), Ok(line), true);
