@@ -191,11 +191,22 @@ impl ObjectCheck<'_, '_> {
             }
             _ => format!("In the end {key} is a counter on {one} or on {two}, and a set on the other."),
         };
-        self.report(
-            "diverged",
-            explanation,
-            [first.invoked, first.completed, other.invoked, other.completed],
-        );
+        let change = self.missed_change(&first.state, &other.state);
+        let events = change.iter().flat_map(|op| op.completed.into_iter().chain([op.invoked]));
+        let reads = [first.invoked, first.completed, other.invoked, other.completed];
+        self.report("diverged", explanation, Vec::from_iter(events.chain(reads)));
+    }
+
+    /// Returns the last change of the first element that only one of two sets has. The reads alone do not show when it was missed.
+    fn missed_change(&self, one: &State, other: &State) -> Option<&Op<'_>> {
+        let (State::Set(one), State::Set(other)) = (one, other) else { return None };
+        let differs = |it: &&Value| one.binary_search(it).is_ok() != other.binary_search(it).is_ok();
+        let element = one.iter().chain(other).find(differs)?;
+        self.ops.iter().rfind(|op| {
+            let is_its =
+                matches!(op.call, Call::Add { value, .. } | Call::Remove { value, .. } if value == element);
+            is_its && !op.outcome.is_fail()
+        })
     }
 
     /// Checks a read against the changes that its node must have received. Returns whether the result is correct only

@@ -51,7 +51,8 @@ impl RunResult {
     fn trace(&self, anomaly: &Anomaly) -> Option<Vec<Traced>> {
         let from = self.history.entries().get(*anomaly.events.first()?)?.time - LEAD;
         if self.file.workload.starts_with(workloads::maelstrom::PREFIX) {
-            self.journal(from)
+            // Such nodes may send nothing while the final reads wait for them to converge.
+            self.journal(self.history.began(Phase::Final).map_or(from, |end| from.min(end - LEAD)))
         } else if self.test.spec.on.properties().runs_without_files {
             simulated_trace(&self.test, &self.history, from)
         } else {

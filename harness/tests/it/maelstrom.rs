@@ -209,6 +209,8 @@ fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
     let project = Project::of_script(include_str!("maelstrom/gossip.py"));
     let line = "maelstrom test -w broadcast --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
     project.expect(1, &format!("{line} --nemesis partition --nemesis-interval 1"), &[]);
+    let diagram = project.latest("sequence.txt");
+    assert!(diagram.lines().any(|it| it.contains("copy message=") && it.ends_with("(LOST)")), "{diagram}");
     project.expect(1, "shrink store/latest", &["3 operations, 1 fault"]);
 }
 

@@ -69,6 +69,12 @@ pub fn nodes_of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> BT
     Subject::of(anomaly, sources, trace).map(|it| it.nodes).unwrap_or_default()
 }
 
+/// Keeps so many characters of a text, and marks that more would follow.
+fn cut(text: impl Display, length: usize) -> String {
+    let text = text.to_string();
+    text.char_indices().nth(length).map_or(text.clone(), |(end, _)| format!("{}…", &text[..end]))
+}
+
 impl Sequence {
     /// Draws an anomaly from the trace of its run; `None` if there is no trace.
     pub fn of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> Option<Sequence> {

@@ -1,7 +1,7 @@
 //! Turns the selected entries of a trace into the rows of a diagram, with the clients, faults and leaders between them.
 
 use super::subject::{Served, Subject};
-use super::{CLIENTS, Row, RowKind};
+use super::{CLIENTS, Row, RowKind, cut};
 use crate::check::fault_results::FaultAttempt;
 use crate::report::course::Sources;
 use cluster::internal::{Activity, Traced};
@@ -76,11 +76,11 @@ fn request(Served { op, node, period }: &Served<'_>) -> Row {
     // Explanations name the node that the client has asked first.
     let first =
         if op.node.to_string() == *node { String::new() } else { format!(" (redirected by {})", op.node) };
-    message(*period.start(), CLIENTS, node, format!("{}: {:.80}{first}", op.process, op.call.to_string()))
+    message(*period.start(), CLIENTS, node, format!("{}: {}{first}", op.process, cut(op.call, 80)))
 }
 
 fn response(Served { op, node, period }: &Served<'_>) -> Option<Row> {
-    let text = format!("{}: {:.80}", op.process, op.outcome.to_string());
+    let text = format!("{}: {}", op.process, cut(op.outcome, 80));
     op.completed.map(|_| match op.outcome.is_unknown() {
         true => Row::new(*period.end(), RowKind::Note, vec![CLIENTS.to_owned()], text),
         false => message(*period.end(), node, CLIENTS, text),
@@ -147,7 +147,7 @@ fn with_surroundings(mut rows: Vec<Row>, subject: &Subject<'_>, sources: Sources
                     fault.at,
                     RowKind::Fault,
                     Vec::new(),
-                    format!("{:.110}{end}", fault.fault),
+                    format!("{}{end}", cut(&fault.fault, 110)),
                 ));
             }
         }

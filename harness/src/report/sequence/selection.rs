@@ -16,6 +16,8 @@ const OF_REPLIES: [&str; 9] =
 const SLOWEST_REPLY: Duration = Duration::from_millis(200);
 /// How many of the last entries are shown of a violation whose topics occur nowhere.
 const LAST_ENTRIES: usize = 14;
+/// How many of the last lost messages are shown for reads whose topics occur nowhere.
+const LAST_LOSSES: usize = 4;
 /// The largest number of characters of a label.
 const LONGEST: usize = 90;
 
@@ -58,6 +60,12 @@ pub fn select(subject: &Subject<'_>, trace: &[Traced]) -> Vec<Traced> {
         places.extend(trace.iter().rposition(
             |it| matches!(&it.activity, Activity::Sent { arrives: Some(at), .. } if has_decided(at)),
         ));
+    }
+
+    // Final reads of a counter name no change, but they may lack what was lost on the way to their nodes.
+    if places.is_empty() && subject.ops.iter().all(|it| it.op.call.is_read()) {
+        let is_lost = |place: &usize| matches!(&trace[*place].activity, Activity::Sent { to, arrives: None } if subject.nodes.contains(to));
+        places.extend((0..trace.len()).rev().filter(is_lost).take(LAST_LOSSES));
     }
 
     let shortened = |place: usize| Traced {
@@ -180,7 +188,7 @@ fn shortened(text: &str, topics: &[Topic]) -> String {
         rest = tail;
     }
     short += rest;
-    short.char_indices().nth(LONGEST).map_or(short.clone(), |(end, _)| format!("{}…", &short[..end]))
+    super::cut(short, LONGEST)
 }
 
 #[cfg(test)]
