@@ -363,6 +363,36 @@ mod tests {
         assert_eq!(report.anomalies.len(), 999, "one for each acquisition but the first");
     }
 
+    /// Tries each order of two acquisitions with up to four clock faults, skipped ones and repairs.
+    #[test]
+    fn an_overlap_is_excused_exactly_if_a_clock_was_wrong_while_the_first_lease_ran() {
+        let skew = Fault::Skew { nodes: vec![NodeId(1)], jump_ms: 500, rate_ppm: 1_000_000 };
+        let result = Box::new(Injection::Skipped("no".to_owned()));
+        let skipped = [
+            Event::Inject(Box::new(skew.clone())),
+            Event::Injected { fault: Box::new(skew.clone()), result },
+        ];
+        let steps = [fault(skew.clone()), fault(skew.repair()), skipped];
+
+        let orders = (0..4_usize.pow(6)).map(|it| [0, 2, 4, 6, 8, 10].map(|shift| it >> shift & 3));
+        for order in orders.filter(|order| order.iter().filter(|it| **it == 3).count() == 2) {
+            let (mut events, mut holders, mut is_wrong, mut may_expire) = (Vec::new(), 0, false, false);
+            for step in order {
+                match step {
+                    0 | 1 => is_wrong = step == 0,
+                    3 => holders += 1,
+                    _ => {}
+                }
+                events.extend(
+                    steps.get(step).cloned().unwrap_or([request(holders, Some(100)), acquired(holders)]),
+                );
+                may_expire |= is_wrong && holders == 1;
+            }
+            let expected = if may_expire { Verdict::Valid } else { Verdict::Invalid };
+            assert_eq!(verdict(&history((1..).zip(events))), expected, "{order:?}");
+        }
+    }
+
     #[test]
     fn overlaps_during_clock_faults_are_no_anomaly() {
         let skew = || fault(Fault::Skew { nodes: vec![NodeId(1)], jump_ms: 0, rate_ppm: 2_000_000 });

@@ -389,6 +389,33 @@ mod tests {
         assert_eq!(failed.inject(&repair).after(7, ABORT), Invalid);
     }
 
+    /// Follows the process of a node through each sequence of five steps.
+    #[test]
+    fn an_exit_is_excused_exactly_if_its_process_has_just_met_a_fault() {
+        let memory = Fault::Press { nodes: n1(), pressure: Pressure::Memory { spare_kib: 1 } };
+        let (kill, other_kill) = (Fault::Kill { nodes: n1() }, Fault::Kill { nodes: vec![NodeId(2)] });
+        for (fault, how) in [(errors(), ABORT), (memory, KILLED)] {
+            for steps in (0..6_u32.pow(5)).map(|it| [0, 1, 2, 3, 4].map(|place| it / 6_u32.pow(place) % 6)) {
+                let (mut run, mut is_in_force, mut is_recent) = (Run::new(), false, false);
+                for step in steps {
+                    run = match step {
+                        0 => run.inject(&fault),
+                        1 => run.inject(&fault.repair()),
+                        2 => run.request(&fault).report(&fault, Injection::Skipped("no".to_owned())),
+                        3 => run.inject(&other_kill).inject(&other_kill.repair()),
+                        4 => run.inject(&kill).inject(&kill.repair()),
+                        _ => run.wait(10),
+                    };
+                    is_in_force = step == 0 || is_in_force && step != 1;
+                    is_recent = is_in_force || is_recent && step < 4;
+                }
+                // An exit right after a kill may be that kill, noticed late.
+                let is_after_kill = how == KILLED && steps.iter().rfind(|it| **it >= 4) == Some(&4);
+                assert!(is_after_kill || (run.after(0, how) == Valid) == is_recent, "{fault}: {steps:?}");
+            }
+        }
+    }
+
     #[test]
     fn a_process_that_had_disk_errors_may_react_after_their_repair() {
         let (faulty, kill) = (Run::new().inject(&errors()), Fault::Kill { nodes: n1() });

@@ -97,8 +97,13 @@ impl ReplicaCheck {
         }
         if found.is_empty() {
             let count = states.values().flatten().count();
+            let left_out =
+                String::from_iter(damaged.iter().map(|it| format!("; not compared: the damaged {it}")));
             let agree = || {
-                Report::valid(&check.name, format!("nodes with the same state after the repairs: {count}"))
+                Report::valid(
+                    &check.name,
+                    format!("nodes with the same state after the repairs: {count}{left_out}"),
+                )
             };
             let error =
                 error.or_else(|| (count == 0).then(|| "the files of every node were damaged".to_owned()));
