@@ -313,7 +313,8 @@ impl Turn<'_> {
         let number = call.number();
         thread.stops.1 += u32::from(!table::row(number).is_traceless);
 
-        if self.machine.footprint.as_mut().is_some_and(|it| !it.admits(thread.tracee, call)) {
+        let subjects = table::row(call.number()).subjects;
+        if self.machine.footprint.as_mut().is_some_and(|it| !it.admits(thread.tracee, call, subjects)) {
             scheduler.obstacle = Some("the setup needs its true node".to_owned());
             return Next::Waits;
         }

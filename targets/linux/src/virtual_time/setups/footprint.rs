@@ -16,12 +16,10 @@ use std::path::{Component, Path, PathBuf};
 const MOST_LINKS: u32 = 40;
 /// A setup that misses the same shared file so often is waiting for another node.
 const MOST_MISSES: u32 = 50;
-/// `fchmodat2`, which the C library does not name.
-const FCHMODAT2: i64 = 452;
 
 /// What a call does with a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Use {
+pub enum Use {
     Read,
     List,
     /// It fails if the file exists.
@@ -33,7 +31,7 @@ enum Use {
 
 /// What a call affects. The numbers are places of arguments.
 #[derive(Clone, Copy)]
-enum Subject {
+pub enum Subject {
     Named(usize, Use),
     /// A descriptor of a directory, which a path follows.
     At(usize, Use),
@@ -46,55 +44,6 @@ enum Subject {
     Object(usize),
     /// Something that no copy of files repeats.
     Other,
-}
-
-/// Returns what the call with this number affects. Reads and writes of descriptors count when those are opened.
-#[expect(non_upper_case_globals, reason = "the names of the C library")]
-fn subjects(number: i64) -> &'static [Subject] {
-    use Subject::{Address, At, Descriptor, Message, Named, NewObject, Object, Other};
-    use Use::{Change, Create, List, Open, Read};
-    use libc::*;
-
-    match number {
-        SYS_open => &[Named(0, Open(1))],
-        SYS_openat => &[At(0, Open(2))],
-        SYS_stat | SYS_lstat | SYS_access | SYS_readlink | SYS_chdir | SYS_execve | SYS_statfs => {
-            &[Named(0, Read)]
-        }
-        SYS_newfstatat | SYS_statx | SYS_faccessat | SYS_faccessat2 | SYS_readlinkat | SYS_execveat => {
-            &[At(0, Read)]
-        }
-        SYS_getdents | SYS_getdents64 => &[Descriptor(List)],
-
-        SYS_mkdir | SYS_mknod => &[Named(0, Create)],
-        SYS_mkdirat | SYS_mknodat => &[At(0, Create)],
-        SYS_symlink => &[Named(1, Create)],
-        SYS_symlinkat => &[At(1, Create)],
-        SYS_creat | SYS_truncate | SYS_unlink | SYS_rmdir | SYS_utime | SYS_utimes => &[Named(0, Change)],
-        SYS_chmod | SYS_chown | SYS_lchown | SYS_removexattr | SYS_lremovexattr => &[Named(0, Change)],
-        SYS_unlinkat | SYS_fchmodat | FCHMODAT2 | SYS_fchownat | SYS_utimensat | SYS_futimesat => {
-            &[At(0, Change)]
-        }
-        SYS_fchmod | SYS_fchown | SYS_fremovexattr | SYS_flock => &[Descriptor(Change)],
-        SYS_rename | SYS_link => &[Named(0, Change), Named(1, Change)],
-        SYS_renameat | SYS_renameat2 | SYS_linkat => &[At(0, Change), At(2, Change)],
-
-        SYS_bind => &[Address(1, Create)],
-        SYS_connect => &[Address(1, Read)],
-        SYS_sendto => &[Address(4, Read)],
-        SYS_sendmsg | SYS_sendmmsg => &[Message],
-        SYS_shmget | SYS_semget => &[NewObject(2)],
-        SYS_shmctl => &[Object(1)],
-        SYS_semctl => &[Object(2)],
-        SYS_setxattr | SYS_lsetxattr | SYS_fsetxattr | SYS_openat2 | SYS_inotify_add_watch => &[Other],
-        SYS_msgget | SYS_mq_open | SYS_unshare | SYS_chroot | SYS_mount => &[Other],
-        _ => &[],
-    }
-}
-
-/// Returns whether the call with this number must stop in a rehearsal.
-pub fn follows(number: i64) -> bool {
-    !subjects(number).is_empty()
 }
 
 /// What a setup has used so far. All paths are those on its node, without links.
@@ -120,7 +69,7 @@ impl Footprint {
     }
 
     /// Notes a call before it is made. Returns whether it concerns only the node itself.
-    pub fn admits(&mut self, tracee: Tracee, call: &SystemCall) -> bool {
+    pub fn admits(&mut self, tracee: Tracee, call: &SystemCall, subjects: &[Subject]) -> bool {
         let arguments = call.arguments();
         let path = |place: usize| tracee.path(arguments[place]).unwrap_or_default();
         let number = |place: usize| arguments[place] as i32;
@@ -132,7 +81,7 @@ impl Footprint {
             other => other,
         };
 
-        subjects(call.number()).iter().all(|subject| match *subject {
+        subjects.iter().all(|subject| match *subject {
             Subject::Named(place, usage) => {
                 self.admits_file(tracee, libc::AT_FDCWD, &path(place), meaning(usage))
             }
