@@ -147,7 +147,7 @@ fn created_containers_on_another_machine_are_removed_without_touching_local_proc
     let mock = MockEngine::new(&bystander, "import*) cat > /dev/null ;;\nrun*) exec sleep 30 ;;");
     // A minimal ELF header for an image that is never used.
     let (program, mut elf) = (mock.place.path().join("static"), vec![0; 64]);
-    elf[..6].copy_from_slice(b"\x7fELF\x02\x01");
+    elf[..7].copy_from_slice(b"\x7fELF\x02\x01\x01");
     fs::write(&program, elf).expect("it can be written");
     let before = bystander.trace();
     let program = program.to_str().expect("temporary paths are text");

@@ -1,6 +1,12 @@
 //! Reads the headers of 64-bit programs and libraries (elf(5)).
 
+use object::LittleEndian;
+use object::elf::FileHeader64;
+use object::read::elf::{FileHeader, ProgramHeader};
 use std::ops::Range;
+
+/// The header of such a file.
+pub(crate) type Header = FileHeader64<LittleEndian>;
 
 /// The type of the segment that names the program which loads shared libraries.
 pub const INTERPRETER: usize = 3;
@@ -20,11 +26,10 @@ pub fn number(file: &[u8], at: usize, length: usize) -> Option<usize> {
 
 /// Returns the type of each segment and its place in the file; `None` if the file has another format, or is cut short.
 pub fn segments(file: &[u8]) -> Option<Vec<(usize, Range<usize>)>> {
-    let (table, size, count) = (number(file, 32, 8)?, number(file, 54, 2)?, number(file, 56, 2)?);
-    let segment = |index: usize| {
-        let header = file.get(table.checked_add(index * size)?..)?;
-        let from = number(header, 8, 8)?;
-        Some((number(header, 0, 4)?, from..from.checked_add(number(header, 32, 8)?)?))
-    };
-    is_64_bit(file).then(|| (0..count).map(segment).collect())?
+    let header = Header::parse(file).ok().filter(|_| is_64_bit(file))?;
+    let segments = header.program_headers(LittleEndian, file).ok()?.iter().map(|segment| {
+        let (from, length) = segment.file_range(LittleEndian);
+        Some((segment.p_type(LittleEndian) as usize, from as usize..from.checked_add(length)? as usize))
+    });
+    segments.collect()
 }

@@ -247,7 +247,7 @@ mod tests {
 
     #[test]
     fn damaged_programs_are_recognised() {
-        let mut header = b"\x7fELF\x02\x01".to_vec();
+        let mut header = b"\x7fELF\x02\x01\x01".to_vec();
         header.resize(64, 0xff);
         assert!((0..=64).all(|length| loaded_part(&header[..length]).is_none()));
     }

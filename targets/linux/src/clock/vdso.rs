@@ -2,6 +2,8 @@
 
 use super::error::ClockError;
 use super::{memory, processor};
+use object::LittleEndian;
+use object::read::elf::{FileHeader, SectionHeader, Sym};
 use std::fs;
 use std::ops::Range;
 
@@ -13,10 +15,6 @@ pub struct Vdso {
     image: Vec<u8>,
 }
 
-/// The type of a table of dynamic symbols in the section headers (`SHT_DYNSYM`).
-const DYNSYM: u64 = 11;
-/// The size of one symbol (`Elf64_Sym`).
-const SYMBOL: usize = 24;
 /// Compilers align functions to multiples of this, so no other function begins in the bytes before the next multiple.
 const ALIGNMENT: usize = 16;
 
@@ -106,34 +104,20 @@ impl Vdso {
 
     /// Finds a function by its name. The kernel's image of the vDSO always has its section headers.
     fn symbol(&self, name: &str) -> Option<Symbol> {
-        let (headers, size, count) = (self.number(40, 8)?, self.number(58, 2)?, self.number(60, 2)?);
-        for index in 0..count {
-            let header = headers + index * size;
-            if self.number(header + 4, 4)? as u64 != DYNSYM {
-                continue;
-            }
-            let (table, length) = (self.number(header + 24, 8)?, self.number(header + 32, 8)?);
-            let names = self.number(headers + self.number(header + 40, 4)? * size + 24, 8)?;
-            for symbol in (table..table.checked_add(length)?).step_by(SYMBOL) {
-                let called = self.image.get(names.checked_add(self.number(symbol, 4)?)?..)?;
-                if called.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.first() == Some(&0)) {
-                    let section = headers + self.number(symbol + 6, 2)? * size;
-                    let begin = self.number(section + 24, 8)?;
-                    let section = begin..begin + self.number(section + 32, 8)?;
-                    return Some(Symbol {
-                        offset: self.number(symbol + 8, 8)?,
-                        size: self.number(symbol + 16, 8)?,
-                        section,
-                    });
-                }
-            }
-        }
-        None
-    }
+        let image = &self.image[..];
+        let sections = crate::elf::Header::parse(image).ok()?.sections(LittleEndian, image).ok()?;
+        let symbols = sections.symbols(LittleEndian, image, object::elf::SHT_DYNSYM).ok()?;
+        let (index, symbol) = symbols
+            .enumerate()
+            .find(|(_, it)| symbols.symbol_name(LittleEndian, it) == Ok(name.as_bytes()))?;
 
-    /// Reads a little-endian number of this length.
-    fn number(&self, offset: usize, bytes: usize) -> Option<usize> {
-        crate::elf::number(&self.image, offset, bytes)
+        let section = sections.section(symbols.symbol_section(LittleEndian, symbol, index).ok()??).ok()?;
+        let (begin, length) = section.file_range(LittleEndian)?;
+        Some(Symbol {
+            offset: symbol.st_value(LittleEndian) as usize,
+            size: symbol.st_size(LittleEndian) as usize,
+            section: begin as usize..begin.checked_add(length)? as usize,
+        })
     }
 }
 
@@ -160,13 +144,15 @@ mod tests {
         const HEADERS: usize = 0x100;
         const SYMBOLS: usize = 0x240;
         const NAMES: usize = 0x300;
+        const SYMBOL: usize = size_of::<object::elf::Sym64<LittleEndian>>();
         let mut image = vec![0x90; 0x1000];
         let mut put = |at: usize, bytes: &[u8]| image[at..at + bytes.len()].copy_from_slice(bytes);
         put(0, &[0; TEXT.start]);
-        put(0, b"\x7fELF\x02\x01");
+        put(0, b"\x7fELF\x02\x01\x01");
         put(40, &(HEADERS as u64).to_le_bytes());
         put(58, &64u16.to_le_bytes());
         put(60, &4u16.to_le_bytes());
+        put(62, &2u16.to_le_bytes());
         // The null section, the symbols, their names, the code.
         let sections = [
             (0u32, 0, 0, 0u32),

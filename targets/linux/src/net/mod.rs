@@ -27,11 +27,12 @@ mod namespace;
 mod netlink;
 mod offload;
 mod probe;
-pub(crate) mod requests;
+mod request_tap;
 mod routes;
 mod silence;
 mod table;
 mod tap;
+mod tcp_packet;
 mod tcp_sockets;
 mod user;
 mod virtual_network;
@@ -59,10 +60,11 @@ pub use virtual_network::{BRIDGE_NAME, Machine, VirtualNetwork};
 pub mod internal {
     pub use super::isolated_process::{gain_right_to_mount, replace_file};
     pub use super::names::{NameFault, NameTap, Query};
-    pub use super::requests::{
-        Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, RequestTap, Rule, Status, Tamperer,
-        Tampering, Witness, recognise,
-    };
+    pub use super::request_tap::RequestTap;
     pub use super::silence::Silence;
     pub use super::tcp_sockets::{TcpSocket, TcpSockets};
+    pub use requests::{
+        Doubt, Failures, Filter, Hit, Outcome, Protocol, Request, Rule, Status, Tamperer, Tampering, Witness,
+        recognise,
+    };
 }

@@ -52,7 +52,7 @@ pub struct Layout {
     /// The places to watch; `None` if no fault will wait for one.
     pub watch: Option<Watch>,
     /// The requests that fail in the first list of them; `None` if no fault will concern requests.
-    pub requests: Option<crate::net::requests::Failures>,
+    pub requests: Option<requests::Failures>,
     /// The machines that run images.
     pub containers: Containers,
 }

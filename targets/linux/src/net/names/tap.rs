@@ -8,9 +8,9 @@ use super::{NameFault, Query};
 use crate::net::impaired::queue::Packet;
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
-use crate::net::requests::tcp_packet::checksum;
 use crate::net::table::{Comparison, Header, Hook, Property, Rule};
 use crate::net::tap::{Handled, Tap, TapChain};
+use crate::net::tcp_packet::checksum;
 use std::sync::mpsc::{self, Receiver};
 
 const PORT: u16 = 53;

@@ -1,12 +1,12 @@
 //! What outlasts the programs on machines: the network, the disks, the crash points and the places.
 
 use crate::disk::internal::Mirror;
-use crate::net::requests::Tamperer;
 use crate::virtual_time::network::Network;
 use crate::virtual_time::places::Places;
 use crate::virtual_time::requests::{Answer, Host, Request};
 use crate::virtual_time::storage::{CrashPoints, Files};
 use history::Rng;
+use requests::Tamperer;
 use std::cell::RefCell;
 use std::io;
 use std::path::Path;

@@ -19,7 +19,7 @@ pub use operations::Envelope;
 pub use socket::{Datagram, Role, Socket, SocketId};
 
 use crate::net::FrameCounts;
-use crate::net::requests::{Failures, Tamperer, Witness};
+use requests::{Failures, Tamperer, Witness};
 
 use crate::virtual_time::requests::{CONTROLLER, Host, LinkFaults, TracedPacket};
 use crate::virtual_time::trace::channel::Channel;

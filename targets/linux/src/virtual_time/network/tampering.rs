@@ -2,8 +2,8 @@
 
 use super::tcp::Segment;
 use super::{Body, Event, Network, Packet};
-use crate::net::requests::{self, SegmentKind, Verdict};
 use crate::virtual_time::RESOLUTION;
+use requests::{SegmentKind, Verdict};
 use std::net::SocketAddr;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! HTTP/1.0 and 1.1 (RFC 9112). The head of the final response shows the outcome of a request.
 
-use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
-use super::super::status::Form;
 use super::frames::{Line, take};
 use super::{Event, FULL_SEGMENT, Id, Log, Opaque, Reader, Switch, is_among};
+use crate::request::{Doubt, Outcome, Protocol, Purpose, Request};
+use crate::status::Form;
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hasher};
 

@@ -1,7 +1,7 @@
 //! Protocols that are not understood. A request is what the caller sends after the server has sent something.
 
-use super::super::request::{Doubt, Outcome, Protocol, Request};
 use super::{Id, Log, Reader, Switch};
+use crate::request::{Doubt, Outcome, Protocol, Request};
 
 #[derive(Debug, Default, Clone)]
 pub struct Opaque {

@@ -26,29 +26,39 @@ const MAX_CONTENTS: usize = 10_000;
 /// A TCP segment between a caller and a server.
 #[derive(Debug, Clone, Copy)]
 pub struct Segment<'s> {
+    /// The end that has opened the connection.
     pub caller: SocketAddrV4,
+    /// The end that has accepted it.
     pub server: SocketAddrV4,
+    /// Whether the caller has sent it.
     pub is_for_server: bool,
+    /// What its flags say.
     pub kind: SegmentKind,
     /// The sequence number of its first byte of data.
     pub position: u32,
+    /// Its payload.
     pub data: &'s [u8],
 }
 
+/// What a segment does to its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SegmentKind {
     /// It opens the connection.
     Connect,
+    /// It aborts the connection.
     Reset,
     /// It ends its direction, after its data.
     End,
+    /// It only carries or acknowledges data.
     Other,
 }
 
 /// What becomes of a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
+    /// It arrives unchanged.
     Pass,
+    /// It is lost.
     Drop,
     /// It passes after this time.
     Hold(Duration),
@@ -208,7 +218,8 @@ impl Tamperer {
         std::mem::take(&mut self.hits)
     }
 
-    pub(crate) fn decide(&mut self, segment: Segment<'_>, now: Duration) -> Verdict {
+    /// Returns what becomes of a segment that passes at this time.
+    pub fn decide(&mut self, segment: Segment<'_>, now: Duration) -> Verdict {
         let ends @ (caller, server) = (segment.caller, segment.server);
         let is_chosen = self.rule.flows.contains(&(*caller.ip(), *server.ip()));
         if !is_chosen || self.rule.port.is_some_and(|port| port != server.port()) {

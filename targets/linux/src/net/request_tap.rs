@@ -6,13 +6,13 @@
 //!   chain replies { type filter hook output; tcp sport PORT queue } }
 //! ```
 
-use super::tamperer::{Segment, SegmentKind, Tamperer, Verdict};
 use super::tcp_packet::{ACK, FIN, RST, SYN, TcpPacket};
 use crate::net::impaired::queue::Packet;
 use crate::net::namespace::Namespace;
 use crate::net::netlink::NetError;
 use crate::net::table::{Comparison, Header, Hook, Rule};
 use crate::net::tap::{Handled, Tap, TapChain};
+use requests::{Segment, SegmentKind, Tamperer, Verdict};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -2,10 +2,10 @@
 //!
 //! A request is a statement of `COM_QUERY`, or the execution of a prepared one. Its outcome is certain at the end of its last result.
 
-use super::super::request::{Doubt, Outcome, Purpose, Request};
 use super::frames::{Frame, Framing};
 use super::tls::{Inner, Tls};
 use super::{Answered, Event, Id, Log, Reader, Switch, digest, sql};
+use crate::request::{Doubt, Outcome, Purpose, Request};
 use sqlparser::dialect::MySqlDialect;
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,8 +1,8 @@
 //! The protocol of Redis, RESP2 and RESP3. Each command has one reply, in order. One in a transaction is executed only at `EXEC`.
 
-use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
 use super::frames::{Line, take};
 use super::{Id, Log, Reader, Switch, is_among};
+use crate::request::{Doubt, Outcome, Protocol, Purpose, Request};
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hasher};
 

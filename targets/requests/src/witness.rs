@@ -56,11 +56,8 @@ impl Followed {
 pub struct Witness(pub(super) BTreeMap<(SocketAddrV4, SocketAddrV4), Followed>);
 
 impl Witness {
-    #[cfg_attr(
-        not(any(target_arch = "x86_64", test)),
-        expect(dead_code, reason = "only the simulator has one")
-    )]
-    pub(crate) fn observe(&mut self, segment: Segment<'_>) {
+    /// Follows a segment that no fault examines.
+    pub fn observe(&mut self, segment: Segment<'_>) {
         let ends = (segment.caller, segment.server);
         if segment.kind == SegmentKind::Connect && segment.is_for_server {
             self.0.insert(ends, Followed::new(false));

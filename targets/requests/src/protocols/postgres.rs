@@ -3,10 +3,10 @@
 //! A request is a statement of a Query, or an Execute. Its outcome is certain at the next ReadyForQuery, because an implicit
 //! transaction ends only then. So a login, a Parse, the start of a COPY, notices and rows are no replies.
 
-use super::super::request::{Doubt, Outcome, Purpose, Request};
 use super::frames::{Frame, Framing, take};
 use super::tls::{Inner, Tls};
 use super::{Answered, Event, Id, Log, Reader, Switch, digest, is_among, sql};
+use crate::request::{Doubt, Outcome, Purpose, Request};
 use sqlparser::dialect::PostgreSqlDialect;
 use std::collections::{BTreeMap, VecDeque};
 

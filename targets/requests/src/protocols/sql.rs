@@ -1,7 +1,7 @@
 //! Names the statements in a text of SQL, with nothing from their values or comments.
 
-use super::super::request::{Protocol, Purpose, Request};
 use super::is_among;
+use crate::request::{Protocol, Purpose, Request};
 use sqlparser::dialect::Dialect;
 use sqlparser::tokenizer::{Token, Tokenizer, Word};
 

@@ -2,9 +2,9 @@
 //!
 //! After the handshake, a request is what the caller sends after the server has sent something. That is certain only for HTTP/1.1.
 
-use super::super::request::{Doubt, Outcome, Protocol, Request};
 use super::frames::{Frame, Framing, take_short};
 use super::{Id, Log, Reader, Switch};
+use crate::request::{Doubt, Outcome, Protocol, Request};
 
 const HANDSHAKE: u8 = 22;
 const APPLICATION_DATA: u8 = 23;

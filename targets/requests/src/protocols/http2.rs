@@ -3,11 +3,11 @@
 //! The head of the final response shows the outcome of a request. A server of gRPC may send that head before it does anything, so
 //! there the trailers count.
 
-use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
-use super::super::status::Form;
 use super::frames::{Frame, Framing, take};
 use super::hpack::{Header, Table};
 use super::{Event, Id, Log, Reader, Switch, http, is_among};
+use crate::request::{Doubt, Outcome, Protocol, Purpose, Request};
+use crate::status::Form;
 use std::collections::BTreeMap;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";

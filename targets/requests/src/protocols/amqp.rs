@@ -2,9 +2,9 @@
 //!
 //! The methods that open and tune connections and channels are no requests, and heartbeats and deliveries are no replies.
 
-use super::super::request::{Doubt, Outcome, Protocol, Purpose, Request};
 use super::frames::{Frame, Framing, take_short};
 use super::{Id, Log, Reader, Switch};
+use crate::request::{Doubt, Outcome, Protocol, Purpose, Request};
 use std::collections::{BTreeMap, VecDeque};
 
 /// What a caller sends first.

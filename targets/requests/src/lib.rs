@@ -1,8 +1,8 @@
 //! Faults of single requests and connections.
 //!
 //! No proxy stands between the programs. While a fault lasts, a [`Tamperer`] sees each TCP segment of the servers, and decides what
-//! becomes of it. So it also reaches connections that were opened before, and costs nothing at other times. A [`RequestTap`] feeds
-//! it from the kernel, and the simulator from its own network.
+//! becomes of it. So it also reaches connections that were opened before, and costs nothing at other times. The crate `linux` feeds
+//! it from the kernel, or from the network of the simulator.
 //!
 //! For each connection, `stream.rs` puts the bytes in order, and `conversation.rs` passes them to the module in `protocols/` that
 //! understands them. That module reports where requests are, and which data shows that one was executed.
@@ -15,8 +15,6 @@ mod selection;
 mod status;
 mod stream;
 mod tamperer;
-mod tap;
-pub(super) mod tcp_packet;
 #[cfg(test)]
 mod tests;
 mod witness;
@@ -25,8 +23,5 @@ pub use conversation::recognise;
 pub use request::{Doubt, Outcome, Protocol, Request};
 pub use rule::{Failures, Filter, Rule, Tampering};
 pub use status::Status;
-pub use tamperer::{Hit, Tamperer};
-#[cfg(target_arch = "x86_64")]
-pub(crate) use tamperer::{Segment, SegmentKind, Verdict};
-pub use tap::RequestTap;
+pub use tamperer::{Hit, Segment, SegmentKind, Tamperer, Verdict};
 pub use witness::Witness;
