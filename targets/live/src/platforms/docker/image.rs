@@ -4,6 +4,7 @@ use super::engine::Engine;
 use crate::run_id::{LABEL, RunId};
 use cluster::HarnessError;
 use linux::portable_program::PortableProgram;
+use serde_json::Value;
 
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -69,25 +70,12 @@ pub fn pull_if_missing(engine: &Engine, image: &str) -> Result<(), HarnessError>
 pub fn unpack(engine: &Engine, image: &str, to: &Path) -> Result<Vec<(String, String)>, HarnessError> {
     pull_if_missing(engine, image)?;
     let failed = |why: String| HarnessError::new(format!("unpack the image {image}"), why);
-    let format = "{{range .Config.Env}}{{println .}}{{end}}";
-    let env = engine.run(&["image", "inspect", "--format", format, image]).map_err(failed)?;
-    let run = RunId::new().map_err(|error| failed(error.to_string()))?;
-    let (name, label) = (run.to_string(), format!("{LABEL}={run}"));
-    let archive = to.with_extension("tar");
-    // The container is never started, so its command does not matter; an image may have none.
-    engine.run(&["create", "--name", &name, "--label", &label, image, "none"]).map_err(failed)?;
-    let exported = engine.run(&["export", "--output", &archive.display().to_string(), &name]);
-    let removed = engine.run(&["rm", "--force", "--volumes", &name]);
-    let unpacked = exported.and(removed).and_then(|_| {
-        let mut tar = Command::new("tar");
-        tar.args(["--extract", "--no-same-owner", "--exclude=dev/*", "--file"]).arg(&archive);
-        let output = tar.arg("--directory").arg(to).output().map_err(|error| format!("tar: {error}"))?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        if output.status.success() { Ok(()) } else { Err(format!("tar: {}", errors.trim())) }
-    });
-    let _written = std::fs::remove_file(&archive);
-    unpacked.map_err(failed)?;
-    let variables = env.lines().filter_map(|line| line.split_once('='));
+    let described = engine.run(&["image", "inspect", "--", image]).map_err(failed)?;
+    let described = &serde_json::from_str::<Value>(&described).map_err(|why| failed(why.to_string()))?[0];
+    super::unpacked::unpack_saved(engine, described, to).map_err(|why| failed(why.to_string()))?;
+
+    let env = described["Config"]["Env"].as_array().into_iter().flatten();
+    let variables = env.filter_map(|it| it.as_str()?.split_once('='));
     Ok(variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
@@ -147,7 +135,7 @@ mod tests {
     #[test]
     fn a_statically_linked_program_is_accepted() {
         let mut elf = [0; 64 + 2 * 56];
-        elf[..6].copy_from_slice(b"\x7fELF\x02\x01");
+        elf[..7].copy_from_slice(b"\x7fELF\x02\x01\x01");
         (elf[0x20], elf[0x36], elf[0x38]) = (64, 56, 2);
         (elf[64], elf[64 + 56]) = (1, 2);
         assert!(is_static(&elf[..]).unwrap());

@@ -1,4 +1,4 @@
-//! Images as directories, for the simulator. They come from archives, or else from the engine.
+//! Images as directories, for the simulator and for virtual machines. They come from archives, or else from the engine.
 
 mod archive;
 pub mod cache;
@@ -79,19 +79,22 @@ impl Image {
         require_platform(&image["Os"], &image["Architecture"])?;
 
         let files = cache::entry(&cache::directory()?, &image["RootFS"]["Layers"], |to| {
-            let saved = to.with_extension("tar");
-            let save =
-                ["save", "--output", &saved.to_string_lossy(), image["Id"].as_str().unwrap_or_default()];
-            engine.run_tethered(&save, io::empty(), ENGINE_TIMEOUT).map_err(io::Error::other)?;
-
-            let archive = Archive::open(&saved)?;
-            archive.unpack(
-                &archive.find(None)?.ok_or_else(|| io::Error::other("the engine has saved no image"))?,
-                to,
-            )
+            unpack_saved(engine, image, to)
         })?;
         Ok(Image { files, config: image["Config"].clone() })
     }
+}
+
+/// Unpacks an image of the engine, as `docker image inspect` describes it, into an empty directory.
+pub(super) fn unpack_saved(engine: &Engine, image: &Value, to: &Path) -> io::Result<()> {
+    let to = &to.canonicalize()?;
+    let beside = tempfile::tempdir_in(to.parent().unwrap_or(to))?;
+    let saved = beside.path().join("image.tar");
+    let save = ["save", "--output", &saved.to_string_lossy(), image["Id"].as_str().unwrap_or_default()];
+    engine.run_tethered(&save, io::empty(), ENGINE_TIMEOUT).map_err(io::Error::other)?;
+
+    let archive = Archive::open(&saved)?;
+    archive.unpack(&archive.find(None)?.ok_or_else(|| io::Error::other("the engine has saved no image"))?, to)
 }
 
 /// Reads a file as an archive of images and as a layer, and unpacks it into a directory. It exists for the fuzzer.
