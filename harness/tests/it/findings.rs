@@ -28,6 +28,8 @@ fn install(page: &'static str, program: &str) -> String {
     let prefix = format!("./for-{program}");
     let programs = home().join(&prefix).join("bin");
     let mark = home().join(&prefix).join("installed");
+    let lock = std::fs::File::create(home().join(format!("{prefix}.lock"))).expect("the directory is ours");
+    lock.lock().expect("it can be locked");
     for line in lines_of(page, "install").into_iter().filter(|_| !mark.exists()) {
         let mut shell = Command::new("sh");
         shell.args(["-c", &line.replace("./systems", &prefix)]).current_dir(home());
@@ -37,44 +39,67 @@ fn install(page: &'static str, program: &str) -> String {
     format!("{}:{}", programs.display(), std::env::var("PATH").expect("there is a PATH"))
 }
 
-/// Runs the commands with this `PATH`. Returns the numbers of valid and of invalid runs.
-fn run_documented(page: &'static str, label: &str, path: &str) -> [u32; 2] {
+/// Runs a command with this `PATH`, and expects the result in its comment.
+fn run_documented(line: &'static str, path: &str) {
     let store = TempDir::new().expect("there is a temporary directory");
-    let mut verdicts = [0, 0];
-    for line in lines_of(page, label) {
-        let (command, expected) = line.split_once('#').expect("the expected result is in a comment");
-        let words = |(index, part): (usize, &'static str)| {
-            if index % 2 == 0 { part.split_whitespace().collect() } else { vec![part] }
-        };
-        let args: Vec<&str> = command.split('"').enumerate().flat_map(words).skip(1).collect();
-        let output = tribunal(&args, store.path()).env("PATH", path).current_dir(home()).output();
-        let ended = ProgramResult::of(output.expect("the program starts"));
-        let (code, anomaly) = match expected.trim().split_once(": ") {
-            Some(("INVALID", anomaly)) => (1, anomaly),
-            _ if args[0] == "sweep" => (0, " 0 invalid"),
-            _ => (0, "VALID"),
-        };
-        assert_eq!(ended.code, Some(code), "{line}: {}", ended.transcript());
-        assert!(ended.out.contains(anomaly), "{line}: {}", ended.transcript());
-        verdicts[code as usize] += 1;
-    }
-    verdicts
+    let (command, expected) = line.split_once('#').expect("the expected result is in a comment");
+    let words = |(index, part): (usize, &'static str)| {
+        if index % 2 == 0 { part.split_whitespace().collect() } else { vec![part] }
+    };
+    let args: Vec<&str> = command.split('"').enumerate().flat_map(words).skip(1).collect();
+    let output = tribunal(&args, store.path()).env("PATH", path).current_dir(home()).output();
+    let ended = ProgramResult::of(output.expect("the program starts"));
+
+    let (code, anomaly) = match expected.trim().split_once(": ") {
+        Some(("INVALID", anomaly)) => (1, anomaly),
+        _ if args[0] == "sweep" => (0, " 0 invalid"),
+        _ => (0, "VALID"),
+    };
+    assert_eq!(ended.code, Some(code), "{line}: {}", ended.transcript());
+    assert!(ended.out.contains(anomaly), "{line}: {}", ended.transcript());
 }
 
-#[test]
-#[ignore = "soak: runs every documented finding with Debian's packages"]
-fn soak_documented_findings_are_found() {
-    assert_eq!(run_documented(KNOWN, "findings", &std::env::var("PATH").unwrap()), [15, 14]);
+/// Makes each of some lines a test, so that an interrupted soak tier resumes with the next. The names are in the order of the lines.
+macro_rules! documented {
+    ($module:ident, $lines:expr, $path:expr, [$($name:ident)*]) => {
+        mod $module {
+            use super::*;
+
+            const NAMES: &[&str] = &[$(stringify!($name)),*];
+
+            #[test]
+            fn each_command_has_a_test() {
+                assert_eq!($lines.len(), NAMES.len());
+            }
+
+            $(
+                #[test]
+                #[ignore = "soak: runs a real system"]
+                fn $name() {
+                    let place = NAMES.iter().position(|it| *it == stringify!($name)).unwrap();
+                    run_documented($lines[place], &$path);
+                }
+            )*
+        }
+    };
 }
 
-#[test]
-#[ignore = "soak: installs four systems with micromamba, and runs their findings"]
-fn soak_documented_findings_are_found_in_the_systems_of_conda_forge() {
-    assert_eq!(run_documented(KNOWN, "conda-forge", &install(KNOWN, "spark-class")), [4, 4]);
-}
+documented!(debian, lines_of(KNOWN, "findings"), std::env::var("PATH").unwrap(), [
+    soak_redis_1 soak_redis_2 soak_redis_3 soak_etcd_1 soak_etcd_2 soak_etcd_3 soak_etcd_4 soak_etcd_5
+    soak_etcd_6 soak_etcd_7 soak_nats_1 soak_nats_2 soak_nats_3 soak_nats_4 soak_galera_1 soak_galera_2
+    soak_consul_1 soak_consul_2 soak_zookeeper_1 soak_zookeeper_2 soak_zookeeper_3 soak_zookeeper_4
+    soak_zookeeper_5 soak_zookeeper_6 soak_postgres_1 soak_postgres_2 soak_postgres_3 soak_postgres_4
+    soak_postgres_5
+]);
 
-#[test]
-#[ignore = "soak: installs seven systems, and runs the new findings with their controls"]
-fn soak_new_findings_are_found_and_their_controls_are_valid() {
-    assert_eq!(run_documented(NEW, "examples", &install(NEW, "omnipaxos-node")), [12, 12]);
-}
+documented!(conda_forge, lines_of(KNOWN, "conda-forge"), install(KNOWN, "spark-class"), [
+    soak_mongodb_1 soak_mongodb_2 soak_rabbitmq_1 soak_rabbitmq_2 soak_seaweedfs_1 soak_seaweedfs_2
+    soak_spark_1 soak_spark_2
+]);
+
+documented!(new_findings, lines_of(NEW, "examples"), install(NEW, "omnipaxos-node"), [
+    soak_postgres_1 soak_postgres_2 soak_postgres_3 soak_postgres_4 soak_sql_1 soak_sql_2 soak_redis_1
+    soak_redis_2 soak_omnipaxos_1 soak_omnipaxos_2 soak_ovsdb_1 soak_ovsdb_2 soak_ovsdb_3 soak_ovsdb_4
+    soak_pysyncobj_1 soak_pysyncobj_2 soak_pysyncobj_3 soak_pysyncobj_4 soak_rabbitmq_1 soak_rabbitmq_2
+    soak_gitea_1 soak_gitea_2 soak_chroma_1 soak_chroma_2
+]);
