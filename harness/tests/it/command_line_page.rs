@@ -31,10 +31,14 @@ fn option(arg: &Arg) -> String {
         let _ = write!(text, " [env: `{}`]", variable.display());
     }
     if arg.get_action().takes_values() {
-        for default in arg.get_default_values() {
+        for default in arg.get_default_values().iter().filter(|_| !arg.is_hide_default_value_set()) {
             let _ = write!(text, " [default: `{}`]", default.display());
         }
-        for value in arg.get_possible_values().iter().filter(|value| !value.is_hide_set()) {
+        for value in arg
+            .get_possible_values()
+            .iter()
+            .filter(|it| !it.is_hide_set() && !arg.is_hide_possible_values_set())
+        {
             let help = value.get_help().map(|help| format!(": {}", markdown(&help.to_string())));
             let _ = write!(text, "\n  * `{}`{}", value.get_name(), help.unwrap_or_default());
         }

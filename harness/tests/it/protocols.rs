@@ -1,4 +1,4 @@
-//! The pages of the manual about protocols, workloads and known bugs match the code.
+//! The pages of the manual about protocols, workloads and planted bugs match the code.
 
 use crate::detected_bugs::{DETECTED_BUGS, DetectedBug};
 use crate::golden::compare;
@@ -10,7 +10,7 @@ use workloads::{SINGLE_LEVEL, WORKLOADS, WorkloadInfo};
 const HEAD: &str = "# Protocols of the reference node
 
 The reference node implements these protocols, and `tribunal test NAME` tests one of them. The table says what each protocol guarantees,
-and under which faults. [Workloads](workloads.md) check these guarantees, and [known bugs](bugs.md) violate them. `just renew-outputs`
+and under which faults. [Workloads](workloads.md) check these guarantees, and [planted bugs](bugs.md) violate them. `just renew-outputs`
 generates this page from the code.
 
 | Protocol | Documented guarantee | Under these faults | Description |
@@ -20,7 +20,7 @@ generates this page from the code.
 const MATRIX: &str = "# Workloads
 
 A workload decides which operations the clients send, and how their history is checked. Select one with `--workload`, as in
-`tribunal test raft --on sim --workload append`. To send other operations, see [Operations of your own](operations.md).
+`tribunal test raft --on sim --workload append`. To send other operations, see [Custom operations](operations.md).
 
 The table shows which consistency model a workload checks on each [protocol](protocols.md). By default, that is the strongest model that
 the protocol documents, and `--expect MODEL` selects another one. A *yes* means that the workload has only one [model](models.md). A dash
@@ -28,7 +28,7 @@ means that the protocol does not support the operations of the workload. `just r
 
 ";
 
-const BUGS: &str = "# Known bugs
+const BUGS: &str = "# Planted bugs
 
 `--bug NAME` enables one of these in the reference node. `tribunal list bugs` also prints the source of each: the report of a real
 bug, or the rule of a paper that it breaks. This page is generated from the code: `just renew-outputs`.

@@ -198,15 +198,16 @@ fn a_test_that_is_ignored_must_name_its_tier() {
 
 #[test]
 fn every_dependency_is_documented() {
-    let text = read(&root().join("docs/internals/dependencies.md"));
-    let listed: BTreeSet<&str> =
-        text.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();
+    let text = read(&root().join("Cargo.toml"));
+    let lines = text.split("# Third-party").nth(1).unwrap().lines().take_while(|it| !it.starts_with('['));
+    let explained = lines.clone().zip(lines.skip(1)).filter(|(above, _)| above.starts_with('#'));
+    let listed = BTreeSet::from_iter(explained.filter_map(|(_, line)| Some(line.split_once(" = ")?.0)));
     let metadata = metadata();
     let packages = &metadata.packages;
     let all = packages.iter().flat_map(|package| &package.dependencies);
     let used: BTreeSet<&str> =
         all.filter(|used| used.path.is_none()).map(|used| used.name.as_str()).collect();
-    assert_eq!(listed, used, "docs/internals/dependencies.md and the manifests differ");
+    assert_eq!(listed, used, "Cargo.toml must list exactly the used crates, each below its reason");
 }
 
 #[test]

@@ -17,6 +17,7 @@ use std::time::Duration;
 /// The delays of replies unless one is given: just below and just beyond timeouts of half a second, and of one, two and three.
 const USUAL_DELAYS_MS: [u64; 8] = [450, 600, 900, 1_200, 1_800, 2_200, 2_800, 3_300];
 /// How long a request is withheld whose reply could be mistaken. TCP sends it again after 200 ms.
+/// In TLS 1.3, a session ticket looks like a reply, so the first request of a connection waits until the tickets have passed.
 const WITHHOLDING: Duration = Duration::from_millis(150);
 /// How many connections are followed at a time. Beyond that, those without a fault are forgotten.
 const MAX_CONNECTIONS: usize = 50_000;

@@ -275,7 +275,7 @@ pub enum Topic {
     Nemeses,
     /// Where clusters can run
     Targets,
-    /// Known bugs that can be enabled in a system
+    /// Planted bugs that can be enabled in a system
     #[value(alias = "flaws")]
     Bugs,
     /// Models that recorded histories can be checked against

@@ -140,7 +140,7 @@ pub struct SweepArgs {
     /// Workloads [default: that of each system]
     #[arg(long, short, value_name = "NAMES", value_delimiter = ',')]
     pub workload: Vec<String>,
-    /// Known bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was found
+    /// Planted bugs to enable, one at a time, or `all`. The result has a table of the seeds until each was found
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub bug: Vec<String>,
     /// Read the combinations from this file (see docs/guides/sweeps.md)

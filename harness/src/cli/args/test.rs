@@ -29,7 +29,7 @@ use workloads::KeyDistribution;
   tribunal test raft --on sim --swarm
       each seed injects a different mix of faults")]
 pub struct TestArgs {
-    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or manifests of Kubernetes
+    /// System under test (see `tribunal list systems`), a definition such as ./kv.toml, a Compose file, or Kubernetes manifests
     pub system: String,
     // It must come before the options that it looks at, because clap removes each from the matches when it reads it.
     #[command(flatten)]
@@ -122,7 +122,7 @@ pub struct TestArgs {
     /// --on sim, vm, netns or local)
     #[arg(long, help_heading = "Faults", hide_short_help = true)]
     pub delay_threads: bool,
-    /// Show this many processors to each server of --on sim [default: 1, 2 or 4, by the seed]
+    /// Show this many CPUs to each server of --on sim [default: 1, 2 or 4, by the seed]
     #[arg(long, value_name = "N", help_heading = "Faults", hide_short_help = true)]
     pub processors: Option<u32>,
     /// Inject these faults once, each when a node reaches its place after its time, such as 2s:kill:held=150ms@function:flush
