@@ -108,9 +108,9 @@ impl Promise {
             .any(|it| it.description.name == "pause" && matches!(it.of, None | Some(Selector::All)))
     }
 
-    /// Keeps only some faults of the definition. One of them may have a bug of its own, which would end each run before any other shows.
-    pub fn leave_out_operations(&mut self, rng: &mut Rng) {
-        self.faults.retain(|fault| fault.description.name != "own" || rng.coin(0.3));
+    /// Keeps only a share of the faults of the definition. One of them may have a bug of its own, which would end each run before any other shows.
+    pub fn keep_operations(&mut self, share: f64, rng: &mut Rng) {
+        self.faults.retain(|fault| fault.description.name != "own" || rng.coin(share));
     }
 
     /// Returns the faults that an action may inject.

@@ -45,7 +45,7 @@ pub(super) struct Draft<'d> {
     /// The pairs whose action is a plain hold, and all others.
     pub holds: Queue<'d>,
     pub faults: Queue<'d>,
-    /// The millisecond from which strikes may come. Until then, the run repeats an earlier one.
+    /// The millisecond from which strikes may come. Until then, the run repeats an earlier one, or belongs to one strategy.
     pub begin: u64,
     strategy: &'static str,
 }
@@ -61,7 +61,7 @@ impl Aim {
     ) -> Aim {
         let Some(mut promise) = promise_of(self.seed) else { return self };
         let streams = Rng::new(self.seed).split("search");
-        promise.leave_out_operations(&mut streams.split("operations"));
+        promise.keep_operations(0.3, &mut streams.split("kept operations"));
         let has_stock = streams.split("stock").coin(tuning.stock_services);
 
         let (roles, mut holds, mut faults) = (promise.roles.clone(), Queue::default(), Queue::default());
@@ -89,7 +89,8 @@ impl Aim {
             Draft { aim: self, tuning, promise, promise_of, holds, faults, begin: 0, strategy: "" };
         for strategy in strategies::ALL.iter().filter(|it| it.suits_storms || !is_stormy) {
             let (mut rng, share) = (streams.split(strategy.name), (strategy.share)(tuning));
-            if rng.coin(share) || is_first && share > 0.0 {
+            let has_room = draft.begin < draft.promise.milliseconds;
+            if has_room && (rng.coin(share) || is_first && share > 0.0) {
                 draft.strategy = strategy.name;
                 (strategy.add_strikes)(&mut draft, &mut rng);
             }

@@ -31,13 +31,13 @@ pub struct Class<'l> {
     /// Whether its pairs were never tried since their code has changed.
     is_urgent: bool,
     is_own: bool,
-    sort: Sort,
+    pub sort: Sort,
     pub frequency: Frequency,
     role: Option<&'l str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Sort {
+pub enum Sort {
     Code,
     Disk,
     Other,

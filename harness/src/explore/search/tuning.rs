@@ -1,4 +1,4 @@
-//! The shares and lengths of a search. The hidden option `--tuning` changes them, as in `holds=0,rare_strikes=20`, so that
+//! The shares and lengths of a search. The hidden option `--tuning` changes them, as in `holds=0,rare_counts=[20]`, so that
 //! the worth of each can be measured.
 
 use serde::Deserialize;
@@ -10,6 +10,7 @@ pub struct Tuning {
     /// The share of the runs in which each strategy takes part.
     pub branches: f64,
     pub rare_code: f64,
+    pub operations: f64,
     pub outages: f64,
     pub stops: f64,
     pub holds: f64,
@@ -24,8 +25,8 @@ pub struct Tuning {
     /// but many leave a system little time to work.
     pub stop_counts: Vec<u64>,
     pub hold_counts: Vec<u64>,
-    /// The number of stops that wait for rare code throughout a run.
-    pub rare_strikes: usize,
+    /// The numbers of stops that can be drawn to wait for rare code throughout a run.
+    pub rare_counts: Vec<u64>,
     /// The lengths of long holds, in milliseconds.
     pub long_lengths: Vec<u64>,
     /// A run that only repeats a finding counts as so many in the time of its scenario.
@@ -37,6 +38,7 @@ impl Default for Tuning {
         Tuning {
             branches: 0.3,
             rare_code: 0.8,
+            operations: 0.25,
             outages: 0.5,
             stops: 0.8,
             holds: 0.7,
@@ -47,7 +49,7 @@ impl Default for Tuning {
             stock_services: 0.05,
             stop_counts: vec![4, 12, 24, 32],
             hold_counts: vec![12, 40, 120],
-            rare_strikes: 40,
+            rare_counts: vec![50, 120],
             long_lengths: vec![1_200, 2_500, 6_000],
             cost_of_repeats: 3.0,
         }

@@ -4,6 +4,7 @@ mod branches;
 mod graceful_stops;
 mod holds;
 mod long_holds;
+mod operations;
 mod outages;
 mod random_holds;
 mod rare_code;
@@ -22,8 +23,14 @@ pub(super) struct Strategy {
     pub add_strikes: fn(&mut Draft<'_>, &mut Rng),
 }
 
-/// A branch comes first, because it changes the seed. Holds come last, because they take all the room that is left.
-pub(super) const ALL: [Strategy; 8] = [
+/// Operations take a whole run, and a branch changes the seed, so these come first. Holds take all the room that is left.
+pub(super) const ALL: &[Strategy] = &[
+    Strategy {
+        name: "operations",
+        share: |it| it.operations,
+        suits_storms: false,
+        add_strikes: operations::add,
+    },
     Strategy { name: "branches", share: |it| it.branches, suits_storms: true, add_strikes: branches::add },
     Strategy { name: "rare_code", share: |it| it.rare_code, suits_storms: true, add_strikes: rare_code::add },
     Strategy { name: "outages", share: |it| it.outages, suits_storms: false, add_strikes: outages::add },

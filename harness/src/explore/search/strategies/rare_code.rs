@@ -1,18 +1,41 @@
 //! Lets many stops wait for code outside the path of requests, such as that of snapshots and compactions. That code is tested least,
 //! and a strike that waits in vain costs nothing.
 
+use super::super::actions::Action;
 use super::super::aim::Draft;
-use super::super::queue::Frequency;
+use super::super::place_kind::PlaceKind;
+use super::super::queue::{Class, Frequency, Pair, Sort};
 use history::Rng;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
-    // The code of a restart is reached after each stop, so too many would keep the nodes down.
-    let mut room = draft.promise.most_stops().min(draft.tuning.rare_strikes as u64) as f64 / 3.0;
-    for _ in 0..draft.tuning.rare_strikes {
-        let Some(pair) = draft.faults.next(|it| it.frequency != Frequency::Steady && room > 0.0, rng) else {
-            return;
-        };
-        draft.add(pair, draft.promise.strike((pair.name, pair.action), draft.begin, rng));
-        room -= pair.chance;
+    let (mut room, mut places) = (draft.promise.most_stops() as f64 / 4.0, BTreeSet::new());
+    let mut queue = draft.faults.clone();
+    for _ in 0..rng.pick(&draft.tuning.rare_counts).copied().unwrap_or(0) {
+        // There are few calls and log lines, and the functions between two of them all leave the same files.
+        let has_code = rng.coin(0.3);
+        let is_wanted =
+            |it: &Class<'_>| it.frequency != Frequency::Steady && (has_code || it.sort != Sort::Code);
+        let Some(pair) = queue.next(is_wanted, rng) else { continue };
+
+        // Nearly every run reaches the code of a restart. Many stops there would keep the nodes down, so that nothing rare happens.
+        if room > 0.0 && !rng.coin(pair.chance) && places.insert(pair.name) {
+            add_stop(draft, pair, rng);
+            room -= pair.chance;
+        }
     }
+}
+
+/// A log line mostly announces what common code then stores, with syncs of about a millisecond each.
+fn add_stop(draft: &mut Draft<'_>, mut pair: Pair<'_>, rng: &mut Rng) {
+    let is_in_syncs = PlaceKind::of(pair.name) == PlaceKind::Output && rng.coin(0.6);
+    if is_in_syncs {
+        pair.action = Action::StopAfterHold;
+    }
+    let Some(mut strike) = draft.promise.strike((pair.name, pair.action), draft.begin, rng) else { return };
+    if is_in_syncs {
+        strike.at.after = strike.at.held.map(|held| held + Duration::from_millis(rng.between(1, 2)));
+    }
+    draft.add(pair, Some(strike));
 }

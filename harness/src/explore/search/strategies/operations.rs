@@ -1,0 +1,42 @@
+//! Repeats the custom faults of a definition, such as backups and compactions, and kills their nodes only a few times. Among many
+//! stops they hardly ever complete, and one that was interrupted often does its harm only when it is tried again.
+
+use super::super::actions::{Action, only_at};
+use super::super::aim::Draft;
+use super::super::queue::{Class, Frequency, Pair, Sort};
+use history::{NodeId, Rng};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const MILLISECONDS_EACH: u64 = 700;
+const MOST: u64 = 20;
+
+pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
+    let Some(mut promise) = (draft.promise_of)(draft.aim.seed) else { return };
+    promise.keep_operations(0.7, rng);
+    if !promise.allows(Action::Administer) || !promise.allows(Action::Kill) || draft.faults.own_pairs() == 0 {
+        return;
+    }
+
+    for (slot, length) in draft.slots((promise.milliseconds / MILLISECONDS_EACH).min(MOST)) {
+        let Some(mut strike) = promise.strike(("send:*", Action::Administer), slot, rng) else { continue };
+        strike.at.held = None;
+        draft.add_free(Some(strike.lasting(Duration::from_millis(length / 2))));
+    }
+
+    // Requests do not pass the writes, syncs and renames of such operations.
+    let is_wanted = |it: &Class<'_>| it.sort == Sort::Disk && it.frequency != Frequency::Steady;
+    let pairs = std::iter::from_fn(|| draft.faults.next(is_wanted, rng));
+    for (name, pair) in BTreeMap::from_iter(pairs.map(|pair| (pair.name, pair))) {
+        if rng.coin((1.0 - pair.chance) * 0.7) {
+            draft.add(Pair { action: Action::Kill, ..pair }, promise.strike((name, Action::Kill), 0, rng));
+        }
+    }
+
+    // What they have done to the files may show only after a restart.
+    for node in NodeId::all(promise.nodes) {
+        let restart = promise.strike(("send:*", Action::Kill), promise.milliseconds * 19 / 20, rng);
+        draft.add_free(restart.map(|it| only_at(it, &[node])));
+    }
+    draft.begin = promise.milliseconds;
+}
