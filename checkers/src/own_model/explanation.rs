@@ -139,6 +139,12 @@ fn script(evidence: &Evidence, space: &Space, look: &Look, fields: &[&Difference
     if !space.pair.is_empty() {
         lines.push("wait".to_owned());
     }
+    if look.epoch != space.epoch {
+        lines.push(
+            "read -rp 'Inject the fault that is named below, wait for the server, and press Enter.'"
+                .to_owned(),
+        );
+    }
     lines.extend(reads.into_iter().map(command));
     format!(
         "In Bash, these commands repeat the requests, if $node is the HOST:PORT of a server:\n    {}",

@@ -91,7 +91,9 @@ pub fn summary(analysis: &Analysis, file: &TestFile, path: &Path) -> String {
             (true, true) => "replay --cause",
             (true, false) => "replay --times 10",
         };
-        if !path.join(crate::store::cause::FILE).exists() {
+        // The diagram of a shrunk run says more about its cause than a moment does.
+        let is_explained = next.ends_with("--cause") && sequence.exists();
+        if !is_explained && !path.join(crate::store::cause::FILE).exists() {
             let _ = writeln!(
                 page,
                 "next:       tribunal {next} {}",

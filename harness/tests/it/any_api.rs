@@ -112,6 +112,7 @@ fn soak_each_planted_bug_is_found() {
             .expect(1, &format!("test board.toml --on sim --seed 1 --time-limit 40s --set bug={bug}"))
             .out;
         assert!(found.contains(name), "{bug}: {found}");
+        assert_eq!(found.contains("Inject the fault"), found.contains("changed at rest"), "{bug}: {found}");
     }
 }
 

@@ -96,7 +96,7 @@ fn seconds([least, median, most]: [f64; 3]) -> String {
 
 /// Explains the words in the cells.
 pub fn legend(comparison: &Comparison) -> String {
-    let mut text = "Safe: these runs had no anomaly. Down: no write succeeded, also after the repair. Ok: operations due during the fault that succeeded, perhaps late.".to_owned();
+    let mut text = "Safe: these runs had no anomaly. Down: the total time without a successful write. Ok: the operations of the fault's period that succeeded.".to_owned();
     if comparison.cells().any(|cell| cell.measured.spread(Metric::BlockedMs).is_some()) {
         text += " Blocked: the longest time that a transaction held locks without a decision, if over 1 s.";
     }
