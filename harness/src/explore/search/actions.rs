@@ -109,7 +109,7 @@ impl Promise {
     }
 
     /// Keeps only a share of the faults of the definition. One of them may have a bug of its own, which would end each run before any other shows.
-    pub fn keep_operations(&mut self, share: f64, rng: &mut Rng) {
+    pub fn keep_custom_faults(&mut self, share: f64, rng: &mut Rng) {
         self.faults.retain(|fault| fault.description.name != "own" || rng.coin(share));
     }
 

@@ -47,6 +47,7 @@ pub(super) struct Draft<'d> {
     pub faults: Queue<'d>,
     /// The millisecond from which strikes may come. Until then, the run repeats an earlier one, or belongs to one strategy.
     pub begin: u64,
+    may_stop: bool,
     strategy: &'static str,
 }
 
@@ -61,7 +62,7 @@ impl Aim {
     ) -> Aim {
         let Some(mut promise) = promise_of(self.seed) else { return self };
         let streams = Rng::new(self.seed).split("search");
-        promise.keep_operations(0.3, &mut streams.split("kept operations"));
+        promise.keep_custom_faults(0.3, &mut streams.split("kept operations"));
         let has_stock = streams.split("stock").coin(tuning.stock_services);
 
         let (roles, mut holds, mut faults) = (promise.roles.clone(), Queue::default(), Queue::default());
@@ -82,14 +83,15 @@ impl Aim {
             }
         }
 
-        // Such a run has many faults of the swarm, which reach rare code but leave no time for more stops.
-        let is_stormy = is_blind(self.seed) && promise.nodes > 1;
+        // A blind run of a cluster has many faults of the swarm, which reach rare code but leave no time for more stops.
+        let may_stop = !is_blind(self.seed) || promise.nodes == 1;
         let is_first = holds.own_pairs() + faults.own_pairs() == 0;
         let mut draft =
-            Draft { aim: self, tuning, promise, promise_of, holds, faults, begin: 0, strategy: "" };
-        for strategy in strategies::ALL.iter().filter(|it| it.suits_storms || !is_stormy) {
+            Draft { aim: self, tuning, promise, promise_of, holds, faults, begin: 0, may_stop, strategy: "" };
+        for strategy in strategies::ALL {
             let (mut rng, share) = (streams.split(strategy.name), (strategy.share)(tuning));
-            let has_room = draft.begin < draft.promise.milliseconds;
+            let has_room =
+                draft.begin < draft.promise.milliseconds && (draft.may_stop || !strategy.stops_often);
             if has_room && (rng.coin(share) || is_first && share > 0.0) {
                 draft.strategy = strategy.name;
                 (strategy.add_strikes)(&mut draft, &mut rng);
@@ -107,6 +109,11 @@ impl<'d> Draft<'d> {
 
     pub fn add(&mut self, pair: Pair<'_>, strike: Option<Strike>) {
         self.push(strike, Some((pair.name.to_owned(), pair.action)));
+    }
+
+    /// Keeps later strategies from adding stops, which would end a long hold, a shutdown or a catch-up before it has had its effect.
+    pub fn forbid_further_stops(&mut self) {
+        self.may_stop = false;
     }
 
     fn push(&mut self, strike: Option<Strike>, pair: Option<(String, Action)>) {

@@ -1,6 +1,7 @@
 //! What the searches of a system have reached and tried, and what they never have: for the terminal and for a page.
 
 use super::Ledger;
+use crate::report::count::counted;
 use crate::report::markup;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -73,12 +74,13 @@ impl Coverage {
             return format!("\nno place in {system} was reached, so no run had strikes\n");
         }
         let kinds = Vec::from_iter(
-            kinds.iter().map(|(kind, reached, struck)| format!("{kind} {struck} of {reached}")),
+            kinds.iter().map(|(kind, reached, struck)| format!("{struck} of {reached} {kind} places")),
         );
-        let mut text =
-            format!("\nplaces in {system}, with the corpus:\n  struck:     {}\n", kinds.join(", "));
-        let _ =
-            writeln!(text, "  tried:      {pairs} pairs of a place and an action, in {tries} aimed strikes");
+        let mut text = format!("\nplaces in {system} that this search and earlier ones have reached:\n");
+        let _ = writeln!(text, "  struck:     {}", kinds.join(", "));
+        let (pairs, tries) =
+            (counted(*pairs, "pair", "pairs"), counted(*tries, "aimed strike", "aimed strikes"));
+        let _ = writeln!(text, "  tried:      {pairs} of a place and an action, in {tries}");
 
         let (reached, all) = modules.iter().fold((0, 0), |sum, it| (sum.0 + it.reached, sum.1 + it.all));
         if all > 0 {
@@ -93,7 +95,8 @@ impl Coverage {
             let some = never.iter().step_by(never.len().div_ceil(SHOWN_FUNCTIONS));
             let some =
                 Vec::from_iter(some.map(|it| it.strip_prefix(&format!("{name}.")).unwrap_or(it))).join(", ");
-            let _ = writeln!(text, "  never:      {} of {all} in {name}, such as {some}", never.len());
+            let _ =
+                writeln!(text, "  never run:  {} of {all} functions in {name}, such as {some}", never.len());
         }
         text
     }

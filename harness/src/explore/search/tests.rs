@@ -9,7 +9,7 @@ use nemesis::internal::{Registry, Strike};
 const RARE_SEED: u64 = 1;
 
 fn promise(faults: &str, nodes: u16) -> Promise {
-    let faults = faults.split(',').flat_map(|fault| Registry::default().parse(fault).unwrap());
+    let faults = faults.split(',').flat_map(|fault| Registry::of_any_definition().parse(fault).unwrap());
     Promise::new(faults.map(|it| it.intent).collect(), Roles::default(), nodes, 10_000, true)
 }
 
@@ -93,7 +93,7 @@ fn each_pair_gets_its_turn_also_at_a_place_that_only_one_seed_reaches() {
     assert_eq!(["own", "rare", "library"].map(count), [15, 4, 15]);
 
     let coverage = Coverage::of(&Ledger::of(&records), "db");
-    assert!(coverage.text().contains("1 of 6 in db, such as <unused>"), "{}", coverage.text());
+    assert!(coverage.text().contains("1 of 6 functions in db, such as <unused>"), "{}", coverage.text());
     assert!(coverage::page(&[coverage]).contains("<code>&lt;unused&gt;</code>"));
 }
 
@@ -112,6 +112,28 @@ fn a_strategy_can_be_left_out_and_the_others_are_recorded_with_their_hits() {
     assert_eq!(used(""), "graceful_stops holds long_holds random_holds stops");
     assert_eq!(used("holds=0,random_holds=0,stop_counts=[1,2]"), "graceful_stops long_holds stops");
     assert!("hold=0".parse::<Tuning>().unwrap_err().contains("unknown field"));
+}
+
+#[test]
+fn a_run_of_custom_faults_has_few_kills_and_no_other_strategy() {
+    let (mut guide, program) = (Guide::new(Ledger::default()), Program { functions: 30, build: 1 });
+    guide.tuning.custom_faults = 1.0;
+    let first = guide.aim("db", RARE_SEED, &|_| None);
+    guide.learn(("db", "db"), &first, Some(program.run(&first)), false, 1.0);
+
+    let mut runs = |faults| {
+        let all = (2..40).map(|seed| guide.aim("db", seed, &|_| Some(promise(faults, 1))));
+        Vec::from_iter(all.filter(|aim| aim.chosen.iter().any(|it| it.strategy == "custom_faults")))
+    };
+    assert!(runs("kill").is_empty() && runs("backup").is_empty());
+
+    let runs = runs("kill,backup");
+    let count = |aim: &Aim, part| aim.strikes.iter().filter(|it| it.contains(part)).count();
+    assert!(runs.iter().any(|aim| count(aim, "@rename:rare") == 1));
+    for aim in &runs {
+        assert!(aim.chosen.iter().all(|it| it.strategy == "custom_faults"));
+        assert!(count(aim, "backup") > 10 && (1..=2).contains(&count(aim, "kill")), "{:?}", aim.strikes);
+    }
 }
 
 #[test]
@@ -216,5 +238,5 @@ fn a_corpus_of_the_format_1_is_read() {
         {"reached":{"system":"db","scope":"db","run":{"seed":1,"strikes":[]},"places":{"function:save":{"is_own":true,"first":[9,1]}}}}
         {"tried":{"scope":"db","seed":2,"pairs":[["function:save","stop-during-hold"]],"missed":"log:full"}}"#;
     let summary = Coverage::of(&Ledger::of(&corpus::parse(text).unwrap()), "db").text();
-    assert!(summary.contains("function 1 of 1") && summary.contains("1 of its own 1"), "{summary}");
+    assert!(summary.contains("1 of 1 function places") && summary.contains("1 of its own 1"), "{summary}");
 }

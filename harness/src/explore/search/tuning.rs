@@ -10,13 +10,15 @@ pub struct Tuning {
     /// The share of the runs in which each strategy takes part.
     pub branches: f64,
     pub rare_code: f64,
-    pub operations: f64,
+    pub custom_faults: f64,
     pub outages: f64,
     pub stops: f64,
     pub holds: f64,
     pub random_holds: f64,
     pub long_holds: f64,
     pub graceful_stops: f64,
+    /// The share of the outages of a cluster during which its other nodes restart.
+    pub outages_with_restarts: f64,
     /// The share of the runs that also look at libraries, which costs more.
     pub whole_surveys: f64,
     /// The share of the runs in which the places of stock services count like those of the user's own.
@@ -36,18 +38,19 @@ pub struct Tuning {
 impl Default for Tuning {
     fn default() -> Tuning {
         Tuning {
-            branches: 0.3,
+            branches: 0.0,
             rare_code: 0.8,
-            operations: 0.25,
+            custom_faults: 0.25,
             outages: 0.5,
-            stops: 0.8,
+            stops: 1.0,
             holds: 0.7,
             random_holds: 0.15,
-            long_holds: 0.2,
-            graceful_stops: 0.2,
+            long_holds: 0.15,
+            graceful_stops: 0.15,
+            outages_with_restarts: 0.6,
             whole_surveys: 0.08,
             stock_services: 0.05,
-            stop_counts: vec![4, 12, 24, 32],
+            stop_counts: vec![12, 24, 32],
             hold_counts: vec![12, 40, 120],
             rare_counts: vec![50, 120],
             long_lengths: vec![1_200, 2_500, 6_000],

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     let Some(stop) = draft.promise.graceful_stop() else { return };
-    for (slot, length) in draft.slots(draft.promise.most_stops().min(6)) {
+    for (slot, length) in draft.slots(draft.promise.most_stops().min(12)) {
         let Some(pair) = draft.holds.next(|_| true, rng) else { return };
         if let Some(mut strike) =
             draft.promise.strike((pair.name, Action::StopDuringHold), slot + rng.below(length), rng)
         {
             (strike.fault.intent, strike.at.after) = (stop.clone(), Some(Duration::from_millis(1)));
             draft.add_free(Some(strike));
+            draft.forbid_further_stops();
         }
     }
 }

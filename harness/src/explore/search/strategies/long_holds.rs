@@ -16,6 +16,7 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
         {
             strike.at.held = Some(Duration::from_millis(held));
             draft.add(pair, Some(strike));
+            draft.forbid_further_stops();
         }
     }
 }

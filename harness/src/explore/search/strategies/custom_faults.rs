@@ -13,7 +13,7 @@ const MOST: u64 = 20;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     let Some(mut promise) = (draft.promise_of)(draft.aim.seed) else { return };
-    promise.keep_operations(0.7, rng);
+    promise.keep_custom_faults(0.7, rng);
     if !promise.allows(Action::Administer) || !promise.allows(Action::Kill) || draft.faults.own_pairs() == 0 {
         return;
     }
