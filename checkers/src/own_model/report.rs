@@ -78,13 +78,14 @@ impl Checker for OwnModel {
 
         let tallies = [&concurrent, &serial, &interrupted, &at_rest];
         let counted = tallies.iter().zip([
-            "concurrent pairs",
-            "serial pairs",
-            "requests with a database error",
-            "comparisons at rest",
+            ("concurrent pair", ""),
+            ("serial pair", ""),
+            ("request", " with a database error"),
+            ("comparison", " at rest"),
         ]);
-        let counted =
-            counted.filter(|(it, _)| it.decided > 0).map(|(it, name)| format!("{} {name}", it.decided));
+        let counted = counted.filter(|(it, _)| it.decided > 0).map(|(it, (noun, rest))| {
+            format!("{} {noun}{}{rest}", it.decided, if it.decided == 1 { "" } else { "s" })
+        });
         let summary = Vec::from_iter(counted).join(", ");
         let [decided, undecided] =
             tallies.iter().fold([0, 0], |[a, b], it| [a + it.decided, b + it.undecided]);
@@ -112,7 +113,8 @@ impl Checker for OwnModel {
             report.summary = format!("{} anomalies, such as {}", report.anomalies.len(), first.name);
         }
 
-        let tested = format!("{summary}; {undecided} undecided");
+        let reason = if undecided > 0 { " because of faults, timeouts or noise" } else { "" };
+        let tested = format!("{summary}; {undecided} undecided{reason}");
         report.measures = remarks(&evidence, &tested, &of_process, suspected);
         report
     }

@@ -318,9 +318,10 @@ impl Checker for Coverage {
         let mut report = match unknown_reasons.is_empty() {
             true => {
                 let made: usize = summary.faults.values().map(|made| made[0]).sum();
+                let faults = if made == 1 { "fault" } else { "faults" };
                 Report::valid(
                     self.name(),
-                    format!("{main} successes in the main phase, {made} faults, {last} final successes"),
+                    format!("{main} successes in the main phase, {made} {faults}, {last} final successes"),
                 )
             }
             false => Report::unknown(self.name(), unknown_reasons.join("; ")),

@@ -202,8 +202,13 @@ pub fn masked(text: &str, kept: &[&str]) -> String {
 }
 
 pub fn shortened(text: &str) -> String {
-    let text = text.replace('\n', " ");
-    text.char_indices().nth(LONGEST_TEXT).map_or(text.clone(), |(end, _)| format!("{}…", &text[..end]))
+    cut(text.replace('\n', " "), LONGEST_TEXT)
+}
+
+/// Keeps so many characters of a text, and marks that more would follow.
+pub fn cut(text: impl std::fmt::Display, length: usize) -> String {
+    let text = text.to_string();
+    text.char_indices().nth(length).map_or(text.clone(), |(end, _)| format!("{}…", &text[..end]))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::args::InitArgs;
 use super::exit::Exit;
 use super::{definitions, terminal};
+use crate::report::count::counted;
 use crate::run::{EndReason, Run, RunConfig};
 use crate::spec::command::quote_for_shell;
 use crate::spec::{TestSpec, api};
@@ -38,9 +39,9 @@ pub fn init(args: &InitArgs, file: &Path) -> Exit {
     }
     let path = quote_for_shell(&[args.directory.join(definitions::COMPOSED).display().to_string()]);
     terminal::print(&format!(
-        "wrote {path} for {} writes and {} reads\n\nFill in `start` and `include`, and then run:\n\n  tribunal doctor {path}\n  tribunal test {path}\n",
-        writes.len(),
-        reads.len()
+        "wrote {path} for {} and {}\n\nFill in `start` and `include`, and then run:\n\n  tribunal doctor {path}\n  tribunal test {path}\n",
+        counted(writes.len(), "write", "writes"),
+        counted(reads.len(), "read", "reads")
     ));
     Exit::Valid
 }

@@ -196,7 +196,11 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     let counts = [(tally.ok, "ok"), (tally.fail, "fail"), (tally.uncertain(), "unknown")];
     let counts: Vec<String> =
         counts.iter().map(|(count, name)| format!("{} {name}", with_separators(*count))).collect();
-    let _ = writeln!(page, "\noperations: {} ({})", with_separators(tally.calls), counts.join(", "));
+    if tally.calls == 0 && analysis.reports.iter().any(|it| it.checker.contains(OF_COMMAND)) {
+        page.push_str("\noperations: none of Tribunal's own, because the command is the load\n");
+    } else {
+        let _ = writeln!(page, "\noperations: {} ({})", with_separators(tally.calls), counts.join(", "));
+    }
     fault_summary(&mut page, analysis);
     let _ = writeln!(
         page,

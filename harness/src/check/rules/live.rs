@@ -356,7 +356,7 @@ fn of_passes(check: &Check, passes: &[Pass], history: &History, cluster: &dyn Cl
     };
     Report::valid(
         &check.name,
-        format!("holds in {} runs, the last one after the repairs{limit}", passes.len()),
+        format!("succeeds in {} passes, the last one after the repairs{limit}", passes.len()),
     )
 }
 

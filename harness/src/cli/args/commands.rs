@@ -280,7 +280,28 @@ pub fn command() -> clap::Command {
 /// # Errors
 /// If they are invalid, or request help or the version.
 pub fn parse(words: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Result<Command, clap::Error> {
-    Ok(Program::from_arg_matches(&command().try_get_matches_from(words).map_err(with_public_hint)?)?.command)
+    let matches =
+        command().try_get_matches_from(words).map_err(with_public_hint).map_err(with_owners_of_option)?;
+    Ok(Program::from_arg_matches(&matches)?.command)
+}
+
+/// Replaces the hint about an option that only other commands have, for which clap suggests to pass it as a value.
+fn with_owners_of_option(mut error: clap::Error) -> clap::Error {
+    let (ErrorKind::UnknownArgument, Some(typed)) = (error.kind(), error.get(ContextKind::InvalidArg)) else {
+        return error;
+    };
+    let (typed, program) = (typed.to_string(), command());
+    let is_it =
+        |it: &clap::Arg| !it.is_hide_set() && it.get_long().is_some_and(|long| typed == format!("--{long}"));
+    let owners = program.get_subcommands().filter(|it| !it.is_hide_set() && it.get_arguments().any(is_it));
+    let owners = Vec::from_iter(owners.map(clap::Command::get_name));
+
+    // A sweep takes the options of a test after `--`, so clap's hint may be right for those.
+    if !owners.is_empty() && !owners.contains(&"test") {
+        let hint = format!("only these commands have '{typed}': {}", owners.join(", "));
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
+    }
+    error
 }
 
 /// Replaces the hint about an unknown command, for which clap also considers the hidden ones.
@@ -319,6 +340,12 @@ mod tests {
 
     fn parsed(line: &str) -> Command {
         parse(["tribunal"].into_iter().chain(line.split(' '))).unwrap()
+    }
+
+    #[test]
+    fn an_option_of_other_commands_is_refused_with_their_names() {
+        let refusal = parse(["tribunal", "shrink", "store/latest", "--jobs", "2"]).err().unwrap().to_string();
+        assert!(refusal.contains("have '--jobs': s") && !refusal.contains("as a value"), "{refusal}");
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod subject;
 mod svg;
 
 use super::course::Sources;
+use crate::check::signs::cut;
 use crate::store::files;
 use checkers::Anomaly;
 use cluster::internal::Traced;
@@ -67,12 +68,6 @@ pub enum RowKind {
 /// Returns the names of the nodes that an anomaly is about.
 pub fn nodes_of(anomaly: &Anomaly, trace: &[Traced], sources: Sources<'_>) -> BTreeSet<String> {
     Subject::of(anomaly, sources, trace).map(|it| it.nodes).unwrap_or_default()
-}
-
-/// Keeps so many characters of a text, and marks that more would follow.
-fn cut(text: impl Display, length: usize) -> String {
-    let text = text.to_string();
-    text.char_indices().nth(length).map_or(text.clone(), |(end, _)| format!("{}…", &text[..end]))
 }
 
 impl Sequence {
