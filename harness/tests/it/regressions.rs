@@ -23,6 +23,19 @@ fn with_lost_decision() -> Project {
 }
 
 #[test]
+fn the_last_fault_of_a_shrunk_run_can_be_its_cause() {
+    let project = Project::votes("");
+    project.expect(
+        1,
+        "test 2pc --on sim --seed 2 --nodes 3 --time-limit 5s --nemesis partition,clock,crash --nemesis-interval 1s \
+         --bug decision-not-logged --black-box",
+    );
+    project.expect(1, "shrink store/latest");
+    let said = project.expect(1, "replay store/latest --cause").out;
+    assert!(said.split_once("That is when this happens:").unwrap().1.contains("crash n2"), "{said}");
+}
+
+#[test]
 fn a_lost_decision_is_explained_by_its_crash_and_becomes_a_regression_test() {
     let project = with_lost_decision();
     let needed = json_file(&project.path("store/latest/needed-faults.json"));

@@ -79,7 +79,9 @@ impl Replay<'_> {
             }
             Ok(Some(moment).filter(|_| !stop.load(Ordering::Relaxed)))
         };
-        let period = [begin.unwrap_or(Time::ZERO).0.div_ceil(MILLISECOND), end.0 / MILLISECOND];
+        // The last moment follows the last event, which is often the deciding fault of a shrunk run.
+        let end = (end.0 + MILLISECOND).min(main_end.0 - 1);
+        let period = [begin.unwrap_or(Time::ZERO).0.div_ceil(MILLISECOND), end / MILLISECOND];
         let cause = search(wanted.1.clone(), period, measure);
 
         listener.status("");
