@@ -263,6 +263,17 @@ fn soak_a_search_finds_each_bug_of_the_small_servers_and_none_in_their_sound_twi
 }
 
 #[test]
+#[ignore = "soak: three searches"]
+fn soak_a_search_outlasts_a_lease_and_lets_a_shutdown_overtake_a_request() {
+    let project =
+        sets(&format!("cc -g -pthread '{RACES}/leases.c' -o server && cp '{RACES}/leases.toml' sets.toml"));
+    for bug in ["lease", "shutdown"] {
+        assert!(found(&project, bug, "--no-shrink").contains("set: lost element"), "{bug}");
+    }
+    project.expect(0, "search sets.toml --seeds 40 -- --set program=./server");
+}
+
+#[test]
 #[ignore = "real: needs ptrace and namespaces"]
 fn a_search_of_a_system_that_never_starts_ends_after_three_runs() {
     let said = sets("true").expect(255, "search sets.toml --jobs 1 --seeds 9 -- --set program=false").out;

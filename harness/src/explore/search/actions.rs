@@ -34,7 +34,7 @@ pub enum Action {
 }
 
 /// What a system tolerates in one run.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct Promise {
     faults: Vec<Intent>,
     pub roles: Roles,
@@ -154,34 +154,6 @@ impl Promise {
         } else {
             &SHORT_HOLDS
         }
-    }
-
-    /// Returns whether a strike of an earlier search is within it. The definition may have changed, and a corpus may be from anywhere.
-    pub fn covers(&self, strike: &Strike) -> bool {
-        let (intent, held) = (&strike.fault.intent, strike.at.held.map(|it| it.as_millis() as u64));
-        let is_it = |fault: &Intent| {
-            let is_open = fault.variant.is_none() && fault.parameters.is_empty();
-            fault.kind == intent.kind
-                && (fault.of.is_none() || fault.of == intent.of)
-                && (is_open || fault == intent)
-        };
-        let is_possible =
-            intent.check_nodes(self.nodes).is_ok() && (strike.is_hold() || self.faults.iter().any(is_it));
-        let longest = if self.tolerates_any_pause() {
-            Some(self.milliseconds)
-        } else {
-            self.holds(intent.of.as_ref()).last().copied()
-        };
-        is_possible && held <= longest
-    }
-
-    /// Draws a stop of a server at one of its next syncs from a millisecond on.
-    pub fn stop_at_next_sync(&self, node: NodeId, from: u64, rng: &mut Rng) -> Option<Strike> {
-        let action = *rng.pick(&[Action::Kill, Action::PowerCut])?;
-        let mut strike = self.strike(("sync:*", action), from, rng).filter(|_| self.has_servers)?;
-        strike.fault.intent.of.get_or_insert(Selector::These(vec![node]));
-        strike.at.nth = Some(rng.between(1, 3) as u16).filter(|nth| *nth > 1);
-        Some(strike)
     }
 
     /// Draws the strike for an action from a millisecond on.

@@ -13,17 +13,15 @@ use nemesis::internal::Strike;
 /// The size of all strikes of a run. They are one argument of a command, which Linux limits to twice as much.
 const MAX_BYTES: usize = 64 << 10;
 /// The largest number of strikes that share a time, because each is unlikely to hit.
-pub(super) const PER_SLOT: usize = 5;
+const PER_SLOT: usize = 5;
 
 /// A run of a search.
 #[derive(Debug, Clone)]
 pub struct Aim {
     pub seed: u64,
     pub strikes: Vec<String>,
-    /// The strikes that are not just repeated.
+    /// The origin of each strike.
     pub(super) chosen: Vec<Chosen>,
-    /// The place at which it branches from an earlier run.
-    pub(super) target: Option<String>,
     pub depth: Depth,
 }
 
@@ -39,28 +37,28 @@ pub(super) struct Chosen {
 pub(super) struct Draft<'d> {
     pub aim: Aim,
     pub tuning: &'d Tuning,
-    /// What the system tolerates in this run, and in the run with any seed.
+    /// What the system tolerates in this run: with a few of its custom faults, and with all.
     pub promise: Promise,
-    pub promise_of: &'d dyn Fn(u64) -> Option<Promise>,
+    pub whole_promise: &'d Promise,
     /// The pairs whose action is a plain hold, and all others.
     pub holds: Queue<'d>,
     pub faults: Queue<'d>,
-    /// The millisecond from which strikes may come. Until then, the run repeats an earlier one, or belongs to one strategy.
-    pub begin: u64,
+    /// Whether a strategy has taken the whole run.
+    pub is_complete: bool,
     may_stop: bool,
     strategy: &'static str,
 }
 
 impl Aim {
-    /// Lets the strategies add their strikes. `promise_of` returns what the system tolerates in the run with a seed.
+    /// Lets the strategies add their strikes.
     pub(super) fn with_strikes(
         self,
         ledger: &Ledger,
         scope: &str,
         tuning: &Tuning,
-        promise_of: &dyn Fn(u64) -> Option<Promise>,
+        whole_promise: &Promise,
     ) -> Aim {
-        let Some(mut promise) = promise_of(self.seed) else { return self };
+        let mut promise = whole_promise.clone();
         let streams = Rng::new(self.seed).split("search");
         promise.keep_custom_faults(0.3, &mut streams.split("kept operations"));
         let has_stock = streams.split("stock").coin(tuning.stock_services);
@@ -69,7 +67,7 @@ impl Aim {
         if let Some(scope) = ledger.scopes.get(scope) {
             let changed = ledger.systems.get(&scope.system).map(|it| &it.changed).filter(|it| !it.is_empty());
             let is_allowed = Action::ALL.map(|action| promise.allows(action));
-            for (name, place) in scope.places.iter().filter(|(_, place)| place.witness.is_some()) {
+            for (name, place) in scope.places.iter().filter(|(_, place)| place.is_reached) {
                 let (chance, role) = (scope.chance_of(place), roles.of(NodeId(place.node)));
                 if !has_stock && role.is_some_and(|it| promise.stock_roles.iter().any(|stock| stock == it)) {
                     continue;
@@ -86,12 +84,20 @@ impl Aim {
         // A blind run of a cluster has many faults of the swarm, which reach rare code but leave no time for more stops.
         let may_stop = !is_blind(self.seed) || promise.nodes == 1;
         let is_first = holds.own_pairs() + faults.own_pairs() == 0;
-        let mut draft =
-            Draft { aim: self, tuning, promise, promise_of, holds, faults, begin: 0, may_stop, strategy: "" };
+        let mut draft = Draft {
+            aim: self,
+            tuning,
+            promise,
+            whole_promise,
+            holds,
+            faults,
+            is_complete: false,
+            may_stop,
+            strategy: "",
+        };
         for strategy in strategies::ALL {
             let (mut rng, share) = (streams.split(strategy.name), (strategy.share)(tuning));
-            let has_room =
-                draft.begin < draft.promise.milliseconds && (draft.may_stop || !strategy.stops_often);
+            let has_room = !draft.is_complete && (draft.may_stop || !strategy.stops_often);
             if has_room && (rng.coin(share) || is_first && share > 0.0) {
                 draft.strategy = strategy.name;
                 (strategy.add_strikes)(&mut draft, &mut rng);
@@ -128,7 +134,7 @@ impl<'d> Draft<'d> {
     /// Parts the run into `count` periods, in milliseconds. Its last tenth shows what the last strike has done.
     pub fn slots(&self, count: u64) -> Vec<(u64, u64)> {
         let length = (self.promise.milliseconds * 9 / 10 / count.max(1)).max(1);
-        (0..count).map(|slot| (slot * length, length)).filter(|(begin, _)| *begin >= self.begin).collect()
+        (0..count).map(|slot| (slot * length, length)).collect()
     }
 
     /// Adds strikes at the pairs of a queue that were tried least, of which about one hits in each of `count` periods. A small program
@@ -145,7 +151,7 @@ impl<'d> Draft<'d> {
                 let Some(pair) = queue.take(class, rng) else { break };
                 // Another place may come only once.
                 let is_steady = class.frequency == Frequency::Steady;
-                let from = rng.between(if is_steady { slot + length / 2 } else { self.begin }, slot + length);
+                let from = rng.between(if is_steady { slot + length / 2 } else { 0 }, slot + length);
                 let Some(mut strike) = self.promise.strike((pair.name, pair.action), from, rng) else {
                     break;
                 };

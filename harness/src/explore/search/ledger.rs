@@ -1,18 +1,14 @@
-//! The sum of all records: the places of each system, a run that reaches each, and how often each action was tried there.
+//! The sum of all records: the places of each system, and how often each action was tried there.
 
 use super::actions::Action;
 use super::aim::Aim;
-use super::place_kind::PlaceKind;
 use super::record::{Record, Run};
 use crate::run::places::Explored;
 use linux::virtual_time::internal::{Catalogued, Depth, Survey, Visit};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 /// A place that a run reaches within so many milliseconds, and before any fault, is taken to recur all the time.
 const STEADY_WITHIN: u64 = 1_000;
-/// A place that a search has reached more often needs no branches.
-const VISITS_WITH_NEW_WITNESSES: u32 = 20;
 
 #[derive(Debug, Default)]
 pub struct Ledger {
@@ -41,9 +37,8 @@ pub(super) struct Scope {
 #[derive(Debug, Default)]
 pub(super) struct Place {
     pub is_own: bool,
-    /// A run that has reached it, and the millisecond; `None` if no main phase is known to reach it.
-    pub witness: Option<(Arc<Run>, u64)>,
-    /// The node on which that run has reached it.
+    /// Whether the main phase of a run has reached it, and on which node.
+    pub is_reached: bool,
     pub node: u16,
     pub is_steady: bool,
     /// The number of this search's runs that have reached it.
@@ -59,18 +54,9 @@ impl Scope {
 }
 
 impl Place {
-    /// Returns whether a visit is worth a record. One that is only a little sooner is not. But a bug may need other
-    /// settings than the witness has, so the few places other than functions get another one now and then.
-    fn gains_by(&self, name: &str, visit: &Visit, run: &Run) -> bool {
-        let is_sooner = |time: u64| self.witness.as_ref().is_none_or(|(_, known)| time < known / 2);
-        let is_other = self.witness.as_ref().is_some_and(|(known, _)| known.seed != run.seed);
-        let is_due =
-            is_other && self.visits < VISITS_WITH_NEW_WITNESSES && PlaceKind::of(name) != PlaceKind::Function;
-        let is_better = |time| match &self.witness {
-            Some((known, _)) if known.has_failed != run.has_failed => known.has_failed,
-            _ => is_due || is_sooner(time),
-        };
-        !self.is_steady && (is_steady(visit, run) || visit.first.is_some_and(|(time, _)| is_better(time)))
+    /// Returns whether a visit is worth a record.
+    fn gains_by(&self, visit: &Visit, run: &Run) -> bool {
+        !self.is_steady && is_steady(visit, run) || !self.is_reached && visit.first.is_some()
     }
 }
 
@@ -94,15 +80,15 @@ impl Ledger {
         match record {
             Record::Functions { system, file, changes } => self.change_functions(system, file, changes),
             Record::Reached { system, scope, run, places } => {
-                let (scope, run) = (self.scope(scope), Arc::new(run.clone()));
+                let scope = self.scope(scope);
                 system.clone_into(&mut scope.system);
                 for (name, visit) in places {
                     let place = scope.places.entry(name.clone()).or_default();
                     place.is_own = visit.is_own;
-                    if !place.is_steady && visit.first.is_some() {
-                        place.is_steady = is_steady(visit, &run);
-                        place.witness = visit.first.map(|(time, _)| (Arc::clone(&run), time));
-                        place.node = visit.first.map_or(0, |(_, node)| node);
+                    if !place.is_steady
+                        && let Some((_, node)) = visit.first
+                    {
+                        (place.is_reached, place.node, place.is_steady) = (true, node, is_steady(visit, run));
                     }
                 }
             }
@@ -112,10 +98,9 @@ impl Ledger {
                 pairs.iter().for_each(|(name, action)| {
                     places.entry(name.clone()).or_default().tries[*action as usize] += 1
                 });
-                // Another build takes another course. The next run that reaches the place becomes its witness.
-                missed.iter().for_each(|name| {
-                    places.get_mut(name).into_iter().for_each(|it| (it.witness, it.is_steady) = (None, false))
-                });
+                if let Some(place) = missed.as_ref().and_then(|name| places.get_mut(name)) {
+                    (place.is_reached, place.is_steady) = (false, false);
+                }
             }
         }
     }
@@ -160,14 +145,7 @@ impl Ledger {
     }
 
     /// Returns the records of a run.
-    pub(super) fn news(
-        &self,
-        system: &str,
-        scope: &str,
-        aim: &Aim,
-        explored: Explored,
-        has_failed: bool,
-    ) -> Vec<Record> {
+    pub(super) fn news(&self, system: &str, scope: &str, aim: &Aim, explored: Explored) -> Vec<Record> {
         let Explored { survey, hits, first_fault, .. } = explored;
         let (known, mut records) = (self.scopes.get(scope), Vec::new());
 
@@ -187,15 +165,13 @@ impl Ledger {
         }
 
         let strikes = Vec::from_iter(aim.strikes.iter().filter(|strike| hits.contains(strike)).cloned());
-        let run = Run { seed: aim.seed, strikes, first_fault, has_failed };
+        let run = Run { seed: aim.seed, strikes, first_fault };
         let mut places = survey.places;
         places.retain(|name, visit| {
-            known.and_then(|it| it.places.get(name)).is_none_or(|it| it.gains_by(name, visit, &run))
+            known.and_then(|it| it.places.get(name)).is_none_or(|it| it.gains_by(visit, &run))
         });
         let is_new = |name: &String| {
-            known.is_some_and(|it| {
-                it.surveys[1] > 1 && it.places.get(name).is_none_or(|it| it.witness.is_none())
-            })
+            known.is_some_and(|it| it.surveys[1] > 1 && it.places.get(name).is_none_or(|it| !it.is_reached))
         };
         let new_places = places
             .iter()
@@ -214,12 +190,11 @@ impl Ledger {
         let pairs = aim.chosen.iter().filter(|it| hits.contains(&it.strike)).filter_map(|it| it.pair.clone());
         let (scope, pairs) = (scope.to_owned(), Vec::from_iter(pairs));
 
-        let missed = aim.target.clone().filter(|target| pairs.iter().all(|(place, _)| place != target));
         records.push(Record::Tried {
             scope: scope.clone(),
             seed: aim.seed,
             pairs,
-            missed,
+            missed: None,
             strategies,
             new_places,
         });

@@ -62,8 +62,8 @@ impl Guide {
         self.scopes.get(scope).map_or(0.0, |it| (it.seconds + 1.0) * it.begun as f64 / it.ended.max(1) as f64)
     }
 
-    /// Chooses the next run of a scope, which has this seed unless it branches from an earlier one.
-    pub fn aim(&mut self, scope: &str, seed: u64, promise_of: &dyn Fn(u64) -> Option<Promise>) -> Aim {
+    /// Chooses the strikes of the next run of a scope. Without a promise, it gets none.
+    pub fn aim(&mut self, scope: &str, seed: u64, promise: Option<Promise>) -> Aim {
         let (progress, mut rng) =
             (self.scopes.entry(scope.to_owned()).or_default(), Rng::new(seed).split("search"));
         progress.begun += 1;
@@ -73,8 +73,10 @@ impl Guide {
 
         // The places of an earlier build may be gone.
         let known = if progress.is_surveyed { &self.ledger } else { &Ledger::default() };
-        let plain = Aim { seed, strikes: Vec::new(), chosen: Vec::new(), target: None, depth };
-        let mut aim = plain.with_strikes(known, scope, &self.tuning, promise_of);
+        let mut aim = Aim { seed, strikes: Vec::new(), chosen: Vec::new(), depth };
+        if let Some(promise) = promise {
+            aim = aim.with_strikes(known, scope, &self.tuning, &promise);
+        }
         if aim.strikes.is_empty() {
             aim.strikes.push(NONE.to_owned());
         }
@@ -90,13 +92,12 @@ impl Guide {
         self.scopes.entry(scope.to_owned()).or_default().anomalies.insert(anomaly.to_owned())
     }
 
-    /// Learns from a run that has taken this time, and has failed or not, and returns what was new.
+    /// Learns from a run that has taken this time, and returns what was new.
     pub fn learn(
         &mut self,
         (system, scope): (&str, &str),
         aim: &Aim,
         explored: Option<Explored>,
-        has_failed: bool,
         seconds: f64,
     ) -> Vec<Record> {
         let progress = self.scopes.entry(scope.to_owned()).or_default();
@@ -105,8 +106,7 @@ impl Guide {
         progress.is_surveyed |= explored.as_ref().is_some_and(|it| !it.survey.places.is_empty());
 
         explored.iter().for_each(|explored| self.ledger.count(scope, aim.depth, &explored.survey));
-        let records = explored
-            .map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored, has_failed));
+        let records = explored.map_or(Vec::new(), |explored| self.ledger.news(system, scope, aim, explored));
         records.iter().for_each(|record| self.ledger.add(record));
         records
     }

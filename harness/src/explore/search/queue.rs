@@ -8,7 +8,6 @@ use super::ledger::Place;
 use super::place_kind::PlaceKind;
 use history::Rng;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// A place is rare if no more than this share of the runs reaches it.
 const RARE: f64 = 0.35;
@@ -118,7 +117,7 @@ impl<'l> Queue<'l> {
             .iter()
             .any(|(it, ranks)| it.is_own && it.frequency == Frequency::Steady && rounds(ranks) == 0);
 
-        // Nothing but a branch reaches some rare places, so these must not set the pace.
+        // Hardly any run reaches some rare places, so these must not set the pace.
         let usual = self.0.iter().filter(|(class, _)| class.is_own && class.frequency != Frequency::Rare);
         let least = usual.map(|(_, ranks)| rounds(ranks)).min().unwrap_or(0);
 
@@ -133,23 +132,6 @@ impl<'l> Queue<'l> {
             drawn = if rng.coin(share / sum) { Some(*class) } else { drawn };
         }
         drawn
-    }
-
-    /// Returns the pairs of calls and lines of logs that are not steady, and that the witness of a place has reached within a second.
-    pub fn around(&self, place: &Place) -> Queue<'l> {
-        let is_near = |pair: &&Pair<'_>| {
-            let both = pair.place.witness.as_ref().zip(place.witness.as_ref());
-            both.is_some_and(|(one, other)| Arc::ptr_eq(&one.0, &other.0) && one.1.abs_diff(other.1) < 1_000)
-        };
-        let classes =
-            self.0.iter().filter(|(it, _)| it.sort != Sort::Code && it.frequency != Frequency::Steady);
-
-        let mut near = Queue::default();
-        classes
-            .flat_map(|(_, ranks)| ranks.values().flatten())
-            .filter(is_near)
-            .for_each(|pair| near.add(*pair));
-        near
     }
 
     /// Takes one of the pairs of a class that were tried least.

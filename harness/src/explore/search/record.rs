@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 pub enum Record {
     /// The own functions of a file differ from those before: these are new or changed, and those without a value are gone.
     Functions { system: String, file: String, changes: BTreeMap<String, Option<Catalogued>> },
-    /// A run has reached these places, and is their witness from now on.
+    /// A run was the first to reach these places, or to show that they are steady.
     Reached { system: String, scope: String, run: Run, places: BTreeMap<String, Visit> },
-    /// A run with this seed has struck at these pairs, and has not met the place for which it was repeated.
+    /// A run with this seed has struck at these pairs.
     Tried {
         scope: String,
         seed: u64,
         pairs: Vec<(String, Action)>,
+        /// A place that was no longer reached. Only corpora of 417a6f0d have it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         missed: Option<String>,
         /// The strikes of each strategy.
@@ -44,7 +45,4 @@ pub struct Run {
     /// The millisecond of its first fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_fault: Option<u64>,
-    /// Whether it has had an anomaly, which a branch from it would probably only repeat.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_failed: bool,
 }

@@ -5,7 +5,7 @@ use cluster::Roles;
 use linux::virtual_time::internal::{Catalogued, Survey, Visit};
 use nemesis::internal::{Registry, Strike};
 
-/// The only run that reaches the place `rename:rare`.
+/// The first run that reaches the place `rename:rare`. Every fifth one does.
 const RARE_SEED: u64 = 1;
 
 fn promise(faults: &str, nodes: u16) -> Promise {
@@ -41,7 +41,7 @@ impl Program {
             }
         }
         survey.places.extend(
-            (aim.seed == RARE_SEED)
+            (aim.seed % 5 == RARE_SEED)
                 .then(|| ("rename:rare".to_owned(), Visit { is_own: true, first: Some((7_000, 1)) })),
         );
 
@@ -54,8 +54,8 @@ impl Program {
         let mut guide = Guide::new(Ledger::of(corpus));
         let seeds = (guide.ledger.last_seed + 1..).take(runs as usize);
         let run = |seed| {
-            let aim = guide.aim("db", seed, &|_| Some(promise("kill", 1)));
-            guide.learn(("db", "db"), &aim, Some(self.run(&aim)), false, 1.0)
+            let aim = guide.aim("db", seed, Some(promise("kill", 1)));
+            guide.learn(("db", "db"), &aim, Some(self.run(&aim)), 1.0)
         };
         seeds.flat_map(run).collect()
     }
@@ -85,7 +85,7 @@ fn a_second_search_repeats_hardly_a_pair_and_begins_with_what_has_changed() {
 }
 
 #[test]
-fn each_pair_gets_its_turn_also_at_a_place_that_only_one_seed_reaches() {
+fn each_pair_gets_its_turn_also_at_a_rare_place() {
     let records = Program { functions: 5, build: 1 }.search(&[], 120);
     let count = |part| {
         BTreeSet::from_iter(pairs(&records).into_iter().filter(|(place, _)| place.contains(part))).len()
@@ -103,14 +103,17 @@ fn a_strategy_can_be_left_out_and_the_others_are_recorded_with_their_hits() {
         let (mut guide, program) = (Guide::new(Ledger::of(&[])), Program { functions: 30, build: 1 });
         guide.tuning = tuning.parse().unwrap();
         let runs = Vec::from_iter((2..30).map(|seed| {
-            let aim = guide.aim("db", seed, &|_| Some(promise("kill,pause", 1)));
-            guide.learn(("db", "db"), &aim, Some(program.run(&aim)), false, 1.0)
+            let aim = guide.aim("db", seed, Some(promise("kill,pause", 1)));
+            guide.learn(("db", "db"), &aim, Some(program.run(&aim)), 1.0)
         }));
         let table = contributions::table(runs.iter().map(|records| (&records[..], Vec::new())));
         Vec::from_iter(table.lines().skip(2).filter_map(|line| line.split_whitespace().next())).join(" ")
     };
-    assert_eq!(used(""), "graceful_stops holds long_holds random_holds stops");
-    assert_eq!(used("holds=0,random_holds=0,stop_counts=[1,2]"), "graceful_stops long_holds stops");
+    assert_eq!(used("rare_code=0"), "graceful_stops holds long_holds random_holds stops");
+    assert_eq!(
+        used("rare_code=0,holds=0,random_holds=0,stop_counts=[1,2]"),
+        "graceful_stops long_holds stops"
+    );
     assert!("hold=0".parse::<Tuning>().unwrap_err().contains("unknown field"));
 }
 
@@ -118,11 +121,11 @@ fn a_strategy_can_be_left_out_and_the_others_are_recorded_with_their_hits() {
 fn a_run_of_custom_faults_has_few_kills_and_no_other_strategy() {
     let (mut guide, program) = (Guide::new(Ledger::default()), Program { functions: 30, build: 1 });
     guide.tuning.custom_faults = 1.0;
-    let first = guide.aim("db", RARE_SEED, &|_| None);
-    guide.learn(("db", "db"), &first, Some(program.run(&first)), false, 1.0);
+    let first = guide.aim("db", RARE_SEED, None);
+    guide.learn(("db", "db"), &first, Some(program.run(&first)), 1.0);
 
     let mut runs = |faults| {
-        let all = (2..40).map(|seed| guide.aim("db", seed, &|_| Some(promise(faults, 1))));
+        let all = (2..40).map(|seed| guide.aim("db", seed, Some(promise(faults, 1))));
         Vec::from_iter(all.filter(|aim| aim.chosen.iter().any(|it| it.strategy == "custom_faults")))
     };
     assert!(runs("kill").is_empty() && runs("backup").is_empty());
@@ -143,23 +146,17 @@ fn stock_services_get_few_strikes() {
         (format!("function:f{number:0100}"), Visit { is_own: true, first: Some((5, number % 10 + 1)) })
     }));
     let mut guide = Guide::new(Ledger::of(&[]));
-    let first = guide.aim("db", 2, &|_| None);
+    let first = guide.aim("db", 2, None);
     let explored = Explored { hits: Default::default(), survey, ..Explored::default() };
-    guide.learn(("db", "db"), &first, Some(explored), false, 1.0);
-    let with_roles = |_| {
-        let mut promise = promise("kill", 10);
-        promise.roles = Roles::new(('a'..='j').map(|name| (name.to_string(), 1)));
-        Some(promise)
-    };
+    guide.learn(("db", "db"), &first, Some(explored), 1.0);
+    let mut with_stock = promise("kill", 10);
+    with_stock.roles = Roles::new(('a'..='j').map(|name| (name.to_string(), 1)));
+    with_stock.stock_roles = ('b'..='j').map(String::from).collect();
 
-    let with_stock = |seed| {
-        with_roles(seed).map(|mut it: Promise| {
-            it.stock_roles = ('b'..='j').map(String::from).collect();
-            it
-        })
-    };
     let pairs = Vec::from_iter(
-        (3..23).flat_map(|seed| guide.aim("db", seed, &with_stock).chosen).filter_map(|it| it.pair),
+        (3..23)
+            .flat_map(|seed| guide.aim("db", seed, Some(with_stock.clone())).chosen)
+            .filter_map(|it| it.pair),
     );
     let own = pairs.iter().filter(|(place, _)| place.ends_with('0')).count();
     assert!(3 * own > 2 * pairs.len(), "{own} of {}", pairs.len());
@@ -169,27 +166,30 @@ fn stock_services_get_few_strikes() {
 fn what_runs_only_after_an_early_fault_is_not_steady() {
     let is_steady = |first_fault| {
         let mut guide = Guide::new(Ledger::default());
-        let aim = guide.aim("db", 1, &|_| None);
+        let aim = guide.aim("db", 1, None);
         let explored = Explored { first_fault, ..Program { functions: 1, build: 1 }.run(&aim) };
-        guide.learn(("db", "db"), &aim, Some(explored), false, 1.0);
+        guide.learn(("db", "db"), &aim, Some(explored), 1.0);
         guide.ledger.scopes["db"].places["function:own0"].is_steady
     };
     assert_eq!([None, Some(6), Some(4)].map(is_steady), [true, true, false]);
 }
 
 #[test]
-fn no_run_branches_from_one_that_has_failed() {
-    let has_branch = |failures: &[bool]| {
-        let mut guide = Guide::new(Ledger::default());
-        let aim = guide.aim("db", RARE_SEED, &|_| None);
-        let program = Program { functions: 1, build: 1 };
-        let others = (2..9).map(|seed| (Aim { seed, ..aim.clone() }, false));
-        for (aim, has_failed) in failures.iter().map(|it| (aim.clone(), *it)).chain(others) {
-            guide.learn(("db", "db"), &aim, Some(program.run(&aim)), has_failed, 1.0);
-        }
-        (10..60).any(|seed| guide.aim("db", seed, &|_| Some(promise("kill", 1))).seed == RARE_SEED)
+fn no_stop_ends_a_long_hold_a_shutdown_or_an_outage_with_restarts() {
+    let (mut guide, program) = (Guide::new(Ledger::default()), Program { functions: 30, build: 1 });
+    let first = guide.aim("db", 2, None);
+    guide.learn(("db", "db"), &first, Some(program.run(&first)), 1.0);
+    let runs =
+        Vec::from_iter((3..100).map(|seed| guide.aim("db", seed, Some(promise("kill,pause,partition", 3)))));
+    let has = |aim: &Aim, strategy, fault| {
+        aim.chosen.iter().any(|it| it.strategy == strategy && it.strike.contains(fault))
     };
-    assert_eq!([&[true][..], &[true, false], &[false, true]].map(has_branch), [false, true, true]);
+
+    assert!(runs.iter().any(|aim| has(aim, "stops", "kill")));
+    for (strategy, fault) in [("long_holds", "hold"), ("graceful_stops", "terminate"), ("outages", "kill")] {
+        let own = Vec::from_iter(runs.iter().filter(|aim| has(aim, strategy, fault)));
+        assert!(!own.is_empty() && own.iter().all(|aim| !has(aim, "stops", "")), "{strategy}");
+    }
 }
 
 #[test]
@@ -199,14 +199,10 @@ fn strikes_stay_within_the_promise() {
         Action::ALL.repeat(30).into_iter().filter_map(|it| promise.strike(("sync:save", it), 0, &mut rng));
     let mut faults = BTreeSet::new();
     for strike in all {
-        assert!(promise.covers(&strike) && strike.at.held.is_none_or(|it| it.as_millis() <= 50), "{strike}");
+        assert!(strike.at.held.is_none_or(|it| it.as_millis() <= 50), "{strike}");
         faults.insert(Registry::default().print(&strike.fault.intent.into()));
     }
     assert_eq!(Vec::from_iter(faults), ["crash:lost:n3", "hold", "partition:isolate:one"]);
-
-    for other in ["kill:n3", "crash:torn:n3", "crash:lost", "hold:for=1s"] {
-        assert!(!promise.covers(&parsed(&format!("1s:{other}@sync:save"))), "{other}");
-    }
 }
 
 #[test]

@@ -8,7 +8,6 @@ use std::str::FromStr;
 #[serde(default, deny_unknown_fields)]
 pub struct Tuning {
     /// The share of the runs in which each strategy takes part.
-    pub branches: f64,
     pub rare_code: f64,
     pub custom_faults: f64,
     pub outages: f64,
@@ -38,7 +37,6 @@ pub struct Tuning {
 impl Default for Tuning {
     fn default() -> Tuning {
         Tuning {
-            branches: 0.0,
             rare_code: 0.8,
             custom_faults: 0.25,
             outages: 0.5,

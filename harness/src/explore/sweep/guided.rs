@@ -1,4 +1,4 @@
-//! The tests of a search, which is a sweep with a guide. That adds strikes to each test, and may give it the seed of an earlier one.
+//! The tests of a search, which is a sweep with a guide. That adds strikes to each test.
 
 use super::results::{self, TestLine};
 use super::{Shared, Sweep, one_test, result_line};
@@ -53,24 +53,9 @@ impl Guidance {
         spec.suite.baseline = self.guide().baseline(&scope);
         let system = setup::system(&spec).ok();
         let stock_roles = system.as_ref().map(crate::spec::compose::stock_services).unwrap_or_default();
-        let promise_of = |seed| {
-            let promised =
-                spec.clone().with_files_read().and_then(|spec| Test::from(spec).seed(seed).promised());
-            let (faults, roles, drawn) = promised
-                .inspect_err(|why| listener.warning(&format!("a run gets no strikes: {why}")))
-                .ok()?;
-            let (milliseconds, has_servers) =
-                (drawn.time_limit.as_millis() as u64, !drawn.on.properties().is_simulated);
-            let mut promise = Promise::new(faults, roles, drawn.nodes?, milliseconds, has_servers);
-            promise.stock_roles.clone_from(&stock_roles);
-            if let (Some(baseline), Some(_)) =
-                (drawn.suite.baseline, drawn.suite.interval.filter(|it| !it.is_zero()))
-            {
-                promise.requests = baseline.requests;
-            }
-            Some(promise)
-        };
-        let aim = self.guide().aim(&scope, spec.seed.unwrap_or_default(), &promise_of);
+        let seed = spec.seed.unwrap_or_default();
+        let promise = promise_of(&spec, seed, stock_roles, listener);
+        let aim = self.guide().aim(&scope, seed, promise);
 
         let spec =
             TestSpec { seed: Some(aim.seed), strikes: aim.strikes.clone(), survey: Some(aim.depth), ..spec };
@@ -94,7 +79,7 @@ impl Guidance {
             .count();
         let seconds =
             if has_failed && news == 0 { seconds * self.guide().tuning.cost_of_repeats } else { seconds };
-        let learned = self.guide().learn((&spec.system, &scope), &aim, explored, has_failed, seconds);
+        let learned = self.guide().learn((&spec.system, &scope), &aim, explored, seconds);
         let baseline = spec.suite.baseline.as_ref().map(ToString::to_string);
         let line = result_line(test, spec, ended, begun.elapsed());
         Ok(TestLine {
@@ -105,6 +90,28 @@ impl Guidance {
             ..line
         })
     }
+}
+
+/// Returns what the system tolerates in the run with a seed.
+fn promise_of(
+    spec: &TestSpec,
+    seed: u64,
+    stock_roles: Vec<String>,
+    listener: &dyn Listener,
+) -> Option<Promise> {
+    let promised = spec.clone().with_files_read().and_then(|spec| Test::from(spec).seed(seed).promised());
+    let (faults, roles, drawn) =
+        promised.inspect_err(|why| listener.warning(&format!("a run gets no strikes: {why}"))).ok()?;
+    let (milliseconds, has_servers) =
+        (drawn.time_limit.as_millis() as u64, !drawn.on.properties().is_simulated);
+
+    let mut promise = Promise::new(faults, roles, drawn.nodes?, milliseconds, has_servers);
+    promise.stock_roles = stock_roles;
+    if let (Some(baseline), Some(_)) = (drawn.suite.baseline, drawn.suite.interval.filter(|it| !it.is_zero()))
+    {
+        promise.requests = baseline.requests;
+    }
+    Some(promise)
 }
 
 impl Sweep {

@@ -12,7 +12,7 @@ const MILLISECONDS_EACH: u64 = 700;
 const MOST: u64 = 20;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
-    let Some(mut promise) = (draft.promise_of)(draft.aim.seed) else { return };
+    let mut promise = draft.whole_promise.clone();
     promise.keep_custom_faults(0.7, rng);
     if !promise.allows(Action::Administer) || !promise.allows(Action::Kill) || draft.faults.own_pairs() == 0 {
         return;
@@ -38,5 +38,5 @@ pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
         let restart = promise.strike(("send:*", Action::Kill), promise.milliseconds * 19 / 20, rng);
         draft.add_free(restart.map(|it| only_at(it, &[node])));
     }
-    draft.begin = promise.milliseconds;
+    draft.is_complete = true;
 }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 pub fn add(draft: &mut Draft<'_>, rng: &mut Rng) {
     let Some(stop) = draft.promise.graceful_stop() else { return };
+    // These holds do not count as tries, so their places keep their turns.
+    let mut queue = draft.holds.clone();
     for (slot, length) in draft.slots(draft.promise.most_stops().min(12)) {
-        let Some(pair) = draft.holds.next(|_| true, rng) else { return };
+        let Some(pair) = queue.next(|_| true, rng) else { return };
         if let Some(mut strike) =
             draft.promise.strike((pair.name, Action::StopDuringHold), slot + rng.below(length), rng)
         {

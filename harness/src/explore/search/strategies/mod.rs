@@ -1,6 +1,5 @@
 //! The ways to choose strikes. Each has its own random stream, so that one can be left out without changing the draws of the others.
 
-mod branches;
 mod custom_faults;
 mod graceful_stops;
 mod holds;
@@ -23,7 +22,7 @@ pub(super) struct Strategy {
     pub add_strikes: fn(&mut Draft<'_>, &mut Rng),
 }
 
-/// Custom faults take a whole run, and a branch changes the seed, so these come first. Holds take all the room that is left.
+/// Each strategy can keep later ones out of its run, so those that need calm nodes come before `stops`.
 pub(super) const ALL: &[Strategy] = &[
     Strategy {
         name: "custom_faults",
@@ -31,7 +30,6 @@ pub(super) const ALL: &[Strategy] = &[
         stops_often: true,
         add_strikes: custom_faults::add,
     },
-    Strategy { name: "branches", share: |it| it.branches, stops_often: false, add_strikes: branches::add },
     Strategy { name: "rare_code", share: |it| it.rare_code, stops_often: false, add_strikes: rare_code::add },
     Strategy { name: "outages", share: |it| it.outages, stops_often: true, add_strikes: outages::add },
     Strategy {

@@ -33,7 +33,7 @@ fn add_stop(draft: &mut Draft<'_>, mut pair: Pair<'_>, rng: &mut Rng) {
     if is_in_syncs {
         pair.action = Action::StopAfterHold;
     }
-    let Some(mut strike) = draft.promise.strike((pair.name, pair.action), draft.begin, rng) else { return };
+    let Some(mut strike) = draft.promise.strike((pair.name, pair.action), 0, rng) else { return };
     if is_in_syncs {
         strike.at.after = strike.at.held.map(|held| held + Duration::from_millis(rng.between(1, 2)));
     }
