@@ -337,7 +337,7 @@ impl<'r, W: Write> Run<'r, W> {
             self.outlast_jobs(&mut executor, extension)?;
             self.make_up_for_faults(&mut executor, extension)?;
         }
-        self.check_branches()?;
+        self.finish_branches(&mut executor)?;
 
         if self.by_hand.take().is_some() {
             // Ctrl-C is how this phase ends.
@@ -527,13 +527,19 @@ impl<'r, W: Write> Run<'r, W> {
         Ok(())
     }
 
-    /// Checks that the main phase has reached all branches, unless it ended early.
-    fn check_branches(&self) -> Result<(), HarnessError> {
-        let late = self.branch_points.as_ref().and_then(BranchPoints::unreached);
-        late.filter(|_| self.goes_on(Phase::Main)).map_or(Ok(()), |time| {
-            let why = format!("the main phase ended at {}", self.cluster.now());
-            Err(HarnessError::new(format!("continue with another seed at {time}"), why))
-        })
+    /// Takes the branches that fell into the last wait of the main phase, and refuses later ones, unless the phase ended early.
+    fn finish_branches(&mut self, executor: &mut Executor) -> Result<(), HarnessError> {
+        while self.goes_on(Phase::Main)
+            && let Some(time) = self.branch_points.as_ref().and_then(BranchPoints::unreached)
+        {
+            let next = self.branch_points.as_ref().and_then(|it| it.due.first());
+            if next.is_some_and(|(due, _)| *due > self.cluster.now()) {
+                let why = format!("the main phase ended at {}", self.cluster.now());
+                return Err(HarnessError::new(format!("continue with another seed at {time}"), why));
+            }
+            self.branch_if_due(executor)?;
+        }
+        Ok(())
     }
 
     /// Records the faults that are due. Returns when the next ones may be.

@@ -25,12 +25,18 @@ fn with_lost_decision() -> Project {
 #[test]
 fn the_last_fault_of_a_shrunk_run_can_be_its_cause() {
     let project = Project::votes("");
+    project.write("plan.json", r#"[[0, "crash:n1"], ["205ms", "repair:crash"], [279894867, "crash:n2"]]"#);
+    project.write(
+        "calls.json",
+        r#"{"main": [{"time": 200000000, "client": 0, "node": 2,
+                      "call": {"txn": {"mops": [{"write": {"key": 4, "value": 525}}, {"write": {"key": 0, "value": 525}}]}}}],
+            "final": [{"time": 5000190109, "client": 1, "node": 2, "call": {"ledger": {"after": 0}}}]}"#,
+    );
     project.expect(
         1,
-        "test 2pc --on sim --seed 2 --nodes 3 --time-limit 5s --nemesis partition,clock,crash --nemesis-interval 1s \
-         --bug decision-not-logged --black-box",
+        "test 2pc --on sim --seed 136 --nodes 3 --concurrency 2 --time-limit 289ms --plan plan.json --operations calls.json \
+         --bug decision-not-logged --allow-missing --black-box",
     );
-    project.expect(1, "shrink store/latest");
     let said = project.expect(1, "replay store/latest --cause").out;
     assert!(said.split_once("That is when this happens:").unwrap().1.contains("crash n2"), "{said}");
 }
