@@ -21,7 +21,7 @@ mod vocabulary;
 mod write;
 
 use crate::jsonl::{self, ReadError, Torn};
-use crate::pieces::{Parallel, PieceSource, Sequential};
+use crate::pieces::PieceSource;
 use crate::{TimedEvent, text};
 use sessions::awdit;
 use sessions::dbcop;
@@ -212,9 +212,9 @@ pub fn scan(
     format: Format,
     source: impl BufRead,
     options: &Options,
-    mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
+    visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Scanned, ReadError> {
-    read(format, Sequential(source), options, &mut visit)
+    Reader::new(format, *options).scan(source, visit).map(|read| read.scanned)
 }
 
 /// Reads a history event by event like [`scan`], but parses it on several cores if the format allows that. It reads a few
@@ -226,9 +226,9 @@ pub fn scan_parallel(
     format: Format,
     source: impl BufRead + Send,
     options: &Options,
-    mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
+    visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
 ) -> Result<Scanned, ReadError> {
-    read(format, Parallel::new(source), options, &mut visit)
+    Reader::new(format, *options).scan_parallel(source, visit).map(|read| read.scanned)
 }
 
 fn read(

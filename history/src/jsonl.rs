@@ -65,10 +65,7 @@ impl<W: Write> Writer<W> {
     /// If the event cannot be serialized, which does not happen for the events of this crate.
     pub fn add(&mut self, time: Time, event: Event) -> io::Result<Time> {
         let time = self.last.map_or(time, |last| time.max(Time(last.0 + 1)));
-        let begin = self.pending.len();
-        serde_json::to_writer(&mut self.pending, &TimedEvent { time, event })?;
-        self.pending.push(b'\n');
-        self.hasher.update(&self.pending[begin..]);
+        append_line(&TimedEvent { time, event }, &mut self.pending, &mut self.hasher)?;
         self.last = Some(time);
         self.written += 1;
         Ok(time)
@@ -109,6 +106,15 @@ impl<W: Write> Writer<W> {
         self.commit()?;
         Ok(self.sink)
     }
+}
+
+/// This is not generic, so that it is optimised with this crate, whatever the caller is.
+fn append_line(entry: &TimedEvent, text: &mut Vec<u8>, hasher: &mut Xxh3) -> io::Result<()> {
+    let begin = text.len();
+    serde_json::to_writer(&mut *text, entry)?;
+    text.push(b'\n');
+    hasher.update(&text[begin..]);
+    Ok(())
 }
 
 /// A history that was read from a file, and whether the file is complete.
@@ -194,7 +200,11 @@ pub fn entry(line: &[u8]) -> io::Result<TimedEvent> {
 ///
 /// # Errors
 /// If the file cannot be read, has another format, or has an invalid line. An incomplete last line is not an error.
-pub fn read(source: impl BufRead) -> Result<Reading, ReadError> {
+pub fn read(mut source: impl BufRead) -> Result<Reading, ReadError> {
+    read_from(&mut source)
+}
+
+fn read_from(source: &mut dyn BufRead) -> Result<Reading, ReadError> {
     let mut history = History::new();
     let torn = scan(source, |line, entry| {
         history.push(entry.time, entry.event).map_err(|source| ReadError::Malformed { line, source })

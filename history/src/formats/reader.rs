@@ -124,10 +124,10 @@ impl Reader {
     /// Those of [`scan`](super::scan); also if the meaning of the records is unclear, with the entries that a mapping needs.
     pub fn scan(
         &self,
-        source: impl BufRead,
+        mut source: impl BufRead,
         mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> Result<Interpreted, ReadError> {
-        self.read(Sequential(source), &mut visit)
+        self.read_on_one_core(&mut source, &mut visit)
     }
 
     /// Reads a history like [`Reader::scan`], but parses it on several cores.
@@ -136,10 +136,23 @@ impl Reader {
     /// Those of [`Reader::scan`].
     pub fn scan_parallel(
         &self,
-        source: impl BufRead + Send,
+        mut source: impl BufRead + Send,
         mut visit: impl FnMut(usize, TimedEvent) -> Result<(), ReadError>,
     ) -> Result<Interpreted, ReadError> {
-        self.read(Parallel::new(source), &mut visit)
+        self.read_on_all_cores(&mut source, &mut visit)
+    }
+
+    // These two are not generic, so that the parsers are compiled and optimised once, and not for each source of each caller.
+    fn read_on_one_core(&self, source: &mut dyn BufRead, visit: Visit<'_>) -> Result<Interpreted, ReadError> {
+        self.read(Sequential(source), visit)
+    }
+
+    fn read_on_all_cores(
+        &self,
+        source: &mut (dyn BufRead + Send),
+        visit: Visit<'_>,
+    ) -> Result<Interpreted, ReadError> {
+        self.read(Parallel::new(source), visit)
     }
 
     fn read(&self, mut source: impl PieceSource, visit: Visit<'_>) -> Result<Interpreted, ReadError> {

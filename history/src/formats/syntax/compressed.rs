@@ -25,6 +25,10 @@ pub fn open<'s>(source: impl Read + Send + 's) -> io::Result<Box<dyn BufRead + S
 /// # Errors
 /// Those of [`open`].
 pub fn decompressed<'s>(source: impl Read + Send + 's) -> io::Result<Box<dyn BufRead + Send + 's>> {
+    decompress(Box::new(source))
+}
+
+fn decompress<'s>(source: Box<dyn Read + Send + 's>) -> io::Result<Box<dyn BufRead + Send + 's>> {
     let mut source = buffer_head(source)?;
     Ok(match source.fill_buf()? {
         [0x1f, 0x8b, ..] => Box::new(buffer_head(flate2::bufread::MultiGzDecoder::new(source))?),

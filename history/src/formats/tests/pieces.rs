@@ -3,6 +3,7 @@
 use super::encodings::{packed, utf16};
 use super::*;
 use crate::Time;
+use crate::pieces::{Parallel, Sequential};
 use std::cell::Cell;
 
 /// Parts of a record that look like the beginning or the end of one.
