@@ -138,4 +138,15 @@ pub use verdict::{Anomaly, Report, Verdict};
 pub mod internal {
     pub use crate::run::log_pattern::forbidden_line;
     pub use crate::run::unexpected_exits::{FAILED_SECOND_START, message_of_exit};
+
+    /// Returns the checker of a model in the catalogue, at its default level. A crate that built a generic checker itself would compile
+    /// the whole search again.
+    ///
+    /// # Panics
+    /// If the catalogue has no such model.
+    pub fn checker_of(model: &'static str) -> Box<dyn crate::Checker> {
+        crate::catalog::lookup(model)
+            .and_then(|it| it.checker(None, true))
+            .expect("the model is in the catalogue")
+    }
 }

@@ -46,7 +46,8 @@ pub(crate) enum SupportedSettings {
 pub const SINGLE_LEVEL: &str = "all";
 
 /// The descriptions of all workloads, in display order.
-pub const WORKLOADS: &[WorkloadInfo] = &[
+// The closures of a constant, with all their checkers, would be compiled again in each crate that names it.
+pub static WORKLOADS: &[WorkloadInfo] = &[
     crate::register::INFO,
     crate::atomic::INFO,
     crate::consensus::INFO,

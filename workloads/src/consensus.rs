@@ -9,7 +9,7 @@ use crate::final_phase::read_each;
 use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::{Edge, Settings};
-use checkers::Linearizable;
+use checkers::internal::checker_of;
 use history::{Call, CallKind, ProcessId, Rng};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -20,7 +20,7 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
     options: SupportedSettings::Keys,
     levels: || vec!["linearizable"],
     make,
-    checkers: |_| vec![Box::new(Linearizable::default())],
+    checkers: |_| vec![checker_of("register")],
 };
 
 /// A key is decided soon, and further calls on it find little.

@@ -6,8 +6,8 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, main_phase};
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
-use checkers::objects::counter::Counter;
-use checkers::{Checker, Converged, Linearizable};
+use checkers::internal::checker_of;
+use checkers::{Checker, Converged};
 use history::{Call, CallKind, Rng};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -42,7 +42,7 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     }
     let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(checkers::CounterBounds)];
     if level == "linearizable" {
-        checkers.push(Box::new(Linearizable::new(Counter::default())));
+        checkers.push(checker_of("exact-counter"));
     }
     checkers
 }

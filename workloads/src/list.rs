@@ -6,8 +6,9 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::main_phase;
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
+use checkers::internal::checker_of;
 use checkers::objects::list::List;
-use checkers::{Checker, Linearizable, Sequential, Sessions};
+use checkers::{Checker, Sequential, Sessions};
 use history::{Call, CallKind, Rng};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -31,7 +32,7 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     vec![match level {
         "sequential" => Box::new(Sequential::new(List)),
         "sessions" => Box::new(Sessions::default()),
-        _ => Box::new(Linearizable::new(List)),
+        _ => checker_of("list"),
     }]
 }
 

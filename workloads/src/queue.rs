@@ -10,7 +10,8 @@ use crate::main_phase::main_phase;
 use crate::mix::{Mix, WeightedCall};
 use crate::{Context, Generator, GeneratorStep};
 use crate::{Edge, Settings};
-use checkers::{Checker, Linearizable, TotalQueue, objects};
+use checkers::internal::checker_of;
+use checkers::{Checker, TotalQueue};
 use history::{Call, CallKind, Event, Key, Outcome, ProcessId, Reply, Rng};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +31,7 @@ fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     let mut checkers: Vec<Box<dyn Checker>> =
         vec![Box::new(TotalQueue { exactly_once: level != "at-least-once" })];
     if level == "linearizable" {
-        checkers.push(Box::new(Linearizable::new(objects::queue::Queue::FIFO)));
+        checkers.push(checker_of("fifo-queue"));
     }
     checkers
 }

@@ -6,7 +6,8 @@ use crate::final_phase::read_each;
 use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, MainCalls, main_phase};
 use crate::{Edge, Settings};
-use checkers::{Checker, Linearizable, Sequential, Sessions};
+use checkers::internal::checker_of;
+use checkers::{Checker, Sessions};
 use history::{Call, CallKind, FailReason, Key, Outcome, ProcessId, Reply, Rng, Value};
 use std::collections::BTreeMap;
 
@@ -24,9 +25,9 @@ pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
 /// Returns the checkers of registers for a consistency level: `linearizable`, `sequential` or `sessions`.
 pub(crate) fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     vec![match level {
-        "sequential" => Box::new(Sequential::default()),
+        "sequential" => checker_of("sequential"),
         "sessions" => Box::new(Sessions::default()),
-        _ => Box::new(Linearizable::default()),
+        _ => checker_of("register"),
     }]
 }
 

@@ -6,8 +6,8 @@ use crate::keys::{KeyUse, Keys};
 use crate::main_phase::{CallInputs, main_phase};
 use crate::mix::{Mix, WeightedCall};
 use crate::{Edge, Settings};
-use checkers::objects::set::Set;
-use checkers::{Checker, Converged, Linearizable};
+use checkers::internal::checker_of;
+use checkers::{Checker, Converged};
 use history::{Call, CallKind, Rng, Value};
 
 pub(crate) const INFO: WorkloadInfo = WorkloadInfo {
@@ -41,7 +41,7 @@ fn element(inputs: &mut CallInputs<'_>) -> Value {
 fn checkers(level: &str) -> Vec<Box<dyn Checker>> {
     vec![match level {
         "eventual" => Box::new(Converged::default()),
-        _ => Box::new(Linearizable::new(Set)),
+        _ => checker_of("exact-set"),
     }]
 }
 

@@ -128,7 +128,8 @@ const EXACT: [(&str, &str); 4] =
     [("set", "exact-set"), ("counter", "exact-counter"), ("queue", "fifo-queue"), ("sequential", "register")];
 
 /// Every model, in the order in which error messages and `tribunal list models` show them.
-pub const MODELS: &[ModelInfo] = &[
+// The closures of a constant, with all their checkers, would be compiled again in each crate that names it.
+pub static MODELS: &[ModelInfo] = &[
     linearizable("register", "registers with reads, writes and compare-and-set", |_| {
         Box::new(Linearizable::default())
     }),

@@ -46,7 +46,7 @@ pub struct CheckerMeasurement {
     pub wrong: Vec<String>,
     /// The number of `unknown` verdicts where another one is expected.
     pub undecided: usize,
-    /// The measurements of `tribunal check` on the same file; `None` if that command lacks the checker.
+    /// The measurements of `tribunal check` on the same file; `None` if it was not run.
     #[serde(rename = "whole")]
     pub total: Option<Total>,
 }
@@ -94,7 +94,7 @@ pub fn measure(row: &Benchmark, path: &Path) -> Result<CheckerMeasurement, Harne
     };
     let checker: Box<dyn Checker> = match row.checker {
         CheckerChoice::ReadOnly => return Ok(blank),
-        CheckerChoice::Custom(checker) => checker(),
+        CheckerChoice::InMemory(model) => checkers::internal::checker_of(model),
         CheckerChoice::Model(model, level) => {
             let found = catalog::lookup(model).and_then(|entry| entry.checker(level, true));
             found.map_err(|error| HarnessError::new("find the checker", error))?
@@ -296,12 +296,11 @@ fn processor() -> f64 {
 mod tests {
     use super::*;
     use crate::bench::{rows, write};
-    use checkers::Linearizable;
 
     /// Measures the row with `word` in its name, as if `verdict` were the expected one.
     fn of(word: &str, verdict: Option<Verdict>) -> CheckerMeasurement {
         let row = rows::all().into_iter().find(|row| row.name.contains(word)).expect("there is such a row");
-        let checker = CheckerChoice::Custom(|| Box::new(Linearizable::default()));
+        let checker = CheckerChoice::InMemory("register");
         let row = Benchmark { checker, verdict, ..row };
         let directory = tempfile::TempDir::new().expect("a directory");
         let file = directory.path().join("history.jsonl");
@@ -327,6 +326,9 @@ mod tests {
         names.dedup();
         assert_eq!(names.len(), rows.len());
         for row in &rows {
+            if let CheckerChoice::InMemory(model) = row.checker {
+                assert!(catalog::lookup(model).is_ok(), "{model}");
+            }
             if let CheckerChoice::Model(model, level) = row.checker {
                 let found = catalog::lookup(model).and_then(|entry| entry.checker(level, true));
                 assert!(found.is_ok(), "{}", row.name);

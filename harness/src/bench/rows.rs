@@ -1,10 +1,9 @@
 //! Defines the rows of `tribunal bench checkers`: their histories and goals.
 
-use checkers::objects::{counter::Counter, lock::Lock, queue::Queue, set::Set};
+use checkers::Verdict;
 use checkers::synthetic::registers::NEVER_ROTATE;
 use checkers::synthetic::transactions::{Database, Objects};
 use checkers::synthetic::{Listener, objects, registers, transactions};
-use checkers::{Checker, Linearizable, Verdict};
 use history::formats::Format;
 use history::{Call, Event, Key, Time, TimedEvent};
 
@@ -48,8 +47,8 @@ pub enum CheckerChoice {
     /// Check it against this model of `tribunal check --model` and this consistency model; `None` for the strongest.
     /// The command `tribunal check` is measured, too.
     Model(&'static str, Option<&'static str>),
-    /// Check it with the checker that this function creates, because `tribunal check` has none for it.
-    Custom(fn() -> Box<dyn Checker>),
+    /// Check it against this model, but only in memory.
+    InMemory(&'static str),
     /// Only read it.
     ReadOnly,
 }
@@ -243,10 +242,10 @@ fn other_objects() -> Vec<Benchmark> {
     let (kind, ops, clients, looks) = (Kind::Text, 9_180, 10, 500);
     let text = objects::Shape { kind, ops, clients, unknown: 0, looks, elements: 0, drains: false };
     let texts = HistorySource::Several(text, 100);
-    let row = |name, kind, looks, elements, checker: fn() -> Box<dyn Checker>| {
+    let row = |name, kind, looks, elements, model| {
         let shape =
             objects::Shape { kind, ops: 1_000_000, clients: 10, unknown: 0, looks, elements, drains: false };
-        Benchmark::new(name, HistorySource::Objects(shape), CheckerChoice::Custom(checker), VALID)
+        Benchmark::new(name, HistorySource::Objects(shape), CheckerChoice::InMemory(model), VALID)
             .size(Size::Usual)
     };
     vec![
@@ -254,11 +253,11 @@ fn other_objects() -> Vec<Benchmark> {
             .within(0.1)
             .mib(150)
             .size(Size::Usual),
-        row("queue: 1M", Kind::Fifo, 500, 0, || Box::new(Linearizable::new(Queue::FIFO))),
-        row("stack: 1M", Kind::Stack, 500, 0, || Box::new(Linearizable::new(Queue::STACK))),
-        row("set: 1M, by element", Kind::Elements, 500, 200_000, || Box::new(Linearizable::new(Set))),
-        row("counter: 1M", Kind::Counter, 500, 0, || Box::new(Linearizable::new(Counter::default()))),
-        row("lock: 1M", Kind::Lock, 0, 0, || Box::new(Linearizable::new(Lock))),
+        row("queue: 1M", Kind::Fifo, 500, 0, "fifo-queue"),
+        row("stack: 1M", Kind::Stack, 500, 0, "stack"),
+        row("set: 1M, by element", Kind::Elements, 500, 200_000, "exact-set"),
+        row("counter: 1M", Kind::Counter, 500, 0, "exact-counter"),
+        row("lock: 1M", Kind::Lock, 0, 0, "lock"),
     ]
 }
 

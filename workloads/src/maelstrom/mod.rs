@@ -22,7 +22,7 @@ use std::time::Duration;
 pub const PREFIX: &str = "maelstrom-";
 
 /// The workloads. The first is the default.
-pub const WORKLOADS: &[WorkloadInfo] = &[
+pub static WORKLOADS: &[WorkloadInfo] = &[
     WorkloadInfo { name: "maelstrom-lin-kv", edges: &[], make: lin_kv, ..register::INFO },
     WorkloadInfo {
         name: "maelstrom-txn-list-append",
