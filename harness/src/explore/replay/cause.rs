@@ -71,11 +71,12 @@ impl Replay<'_> {
             while moment.branches < count && !stop.load(Ordering::Relaxed) {
                 moment.branches += 1;
                 listener.status(&format!("branch {} of {count} at {time}", moment.branches));
-                let reports = self.reports_of_branch(time, moment.branches, stop)?;
+                let (reports, failure) = self.run_branch(time, moment.branches, stop)?;
                 let has_it = |report: &Report| {
                     report.checker == wanted.0 && report.anomalies.iter().any(|it| it.name == wanted.1)
                 };
-                moment.failed += u32::from(reports.iter().any(has_it));
+                let failure = failure.filter(|_| !stop.load(Ordering::Relaxed));
+                moment.failed += u32::from(shows_anomaly(reports.iter().any(has_it), failure, time)?);
             }
             Ok(Some(moment).filter(|_| !stop.load(Ordering::Relaxed)))
         };
@@ -97,23 +98,39 @@ impl Replay<'_> {
         })
     }
 
-    fn reports_of_branch(&self, at: Time, seed: u32, stop: &AtomicBool) -> Result<Vec<Report>, HarnessError> {
+    /// Returns the reports of a branch, and the error that has ended it.
+    fn run_branch(
+        &self,
+        at: Time,
+        seed: u32,
+        stop: &AtomicBool,
+    ) -> Result<(Vec<Report>, Option<HarnessError>), HarnessError> {
         let branch =
             [&self.run.spec.branch[..], &[Branch { at: at.since(Time::ZERO), seed: seed.into() }]].concat();
         let test = Test::from(TestSpec { branch, ..self.spec.clone() });
         let executor = Executor { recorded: Some((&self.run.test, self.is_exact)), ..Executor::new(stop) };
         if let Some(simulated) = executor.preview(&test) {
-            return Ok(simulated.reports);
+            return Ok((simulated.reports, simulated.failure));
         }
 
         match executor.execute(test) {
             Ok(result) => {
                 let _ = fs::remove_dir_all(&result.run_directory.path);
-                Ok(result.analysis.reports)
+                Ok((result.analysis.reports, result.failure))
             }
-            Err(_) if stop.load(Ordering::Relaxed) => Ok(Vec::new()),
+            Err(_) if stop.load(Ordering::Relaxed) => Ok((Vec::new(), None)),
             Err(error) => Err(error),
         }
+    }
+}
+
+/// A branch that an error has ended before the anomaly proves nothing. Counting it as sound could move the cause to a wrong moment.
+fn shows_anomaly(is_found: bool, failure: Option<HarnessError>, at: Time) -> Result<bool, HarnessError> {
+    match failure {
+        Some(error) if !is_found => {
+            Err(HarnessError::new(format!("find the cause, because a branch at {at} has failed"), error))
+        }
+        _ => Ok(is_found),
     }
 }
 
@@ -190,6 +207,15 @@ mod tests {
             cause.conclusion(),
             "Between 4.320s and 4.321s, the chance of the anomaly rises from 1 of 8 to 8 of 8 branches."
         );
+    }
+
+    #[test]
+    fn a_branch_with_an_error_does_not_count_as_sound() {
+        let shows = |is_found| {
+            shows_anomaly(is_found, Some(HarnessError::new("write", "the disk is full")), Time::ZERO)
+        };
+        assert!(shows(true).unwrap());
+        assert!(shows(false).unwrap_err().to_string().contains("the disk is full"));
     }
 
     #[test]
