@@ -4,6 +4,14 @@ use crate::{Abilities, Cluster, ClusterEvent};
 use history::internal::{Fact, FaultResult, Kind};
 use history::{Fault, MessageKind, ProcessId, Time};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Returns a folder of Tribunal in the user's cache; `None` if the user has no home directory.
+pub fn cache_folder(name: &str) -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")))?;
+    Some(cache.join("tribunal").join(name))
+}
 
 /// Something that a node has done, with its content as text. A sequence diagram shows some of these.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -36,9 +36,7 @@ pub enum Found {
 
 /// Returns the directory for machines in the user's cache; `None` if the user has no home directory.
 pub fn directory() -> Option<PathBuf> {
-    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")))?;
-    Some(cache.join("tribunal/machines"))
+    cluster::internal::cache_folder("machines")
 }
 
 /// Returns the entry with this name in the directory `cache`. Waits while another process creates it.

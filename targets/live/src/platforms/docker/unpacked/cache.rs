@@ -13,12 +13,7 @@ use std::sync::OnceLock;
 const LOCK: &str = "lock";
 
 fn path() -> Option<PathBuf> {
-    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    Some(
-        variable("XDG_CACHE_HOME")
-            .or_else(|| Some(variable("HOME")?.join(".cache")))?
-            .join("tribunal/images"),
-    )
+    cluster::internal::cache_folder("images")
 }
 
 /// Returns the cache, and keeps [`clean`] away from it until this process ends.
