@@ -108,7 +108,7 @@ pub enum Command {
         #[command(flatten)]
         more: MoreSweepArgs,
     },
-    /// Strike at every place in a program, in the simulator, and remember which were tried
+    /// Find races and crash bugs by injecting faults inside your program, in the simulator
     #[command(after_help = "Examples:
   tribunal search ./kv.toml --time-budget 30m
   tribunal search --compose compose.yaml -- pytest

@@ -18,7 +18,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 5] = [
     (
         "Run many tests",
         &[
-            ("search", "Strike at every place in a program, and remember which were tried"),
+            ("search", "Find races and crash bugs by injecting faults inside your program"),
             ("sweep", "Run many seeds, systems and workloads"),
             ("compare", "Compare systems under the same operations and faults"),
             ("merge", "Combine the results of a sweep that ran on several machines"),
