@@ -109,7 +109,8 @@ impl Line<'_> {
         match (goal.is_empty(), missed.is_empty()) {
             (true, true) => String::new(),
             (false, true) => format!("{}: met", goal.join(", ")),
-            (_, false) => format!("{}: MISSED ({})", goal.join(", "), missed.join(", ")),
+            (true, false) => format!("MISSED ({})", missed.join(", ")),
+            (false, false) => format!("{}: MISSED ({})", goal.join(", "), missed.join(", ")),
         }
     }
 }
