@@ -29,8 +29,8 @@
 //!
 //! Each run leaves the same directory and report page as the program. The library prints nothing and handles no signals.
 //!
-//! Real nodes run under the program `tribunal` of the same version, which must be in `PATH` or in `TRIBUNAL_PROGRAM`. Only
-//! simulated protocols need none. With `default-features = false` the crate builds without the command line and without SSH.
+//! Real nodes and simulated servers run under the program `tribunal` of the same version, which must be in `PATH` or in
+//! `TRIBUNAL_PROGRAM`. With `default-features = false` the crate builds without the command line and without SSH.
 
 // Much of the store and the reports is used only by commands.
 #![cfg_attr(not(feature = "cli"), allow(dead_code))]

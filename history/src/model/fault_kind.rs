@@ -68,7 +68,7 @@ const TABLE: [Row; 10] = [
     row(
         FaultKind::Pressure,
         "pressure",
-        "nodes get little CPU time or memory, or are frozen, by their control groups",
+        "nodes get little CPU time or memory, or are frozen, by their cgroups",
     ),
     Row {
         survivable: false,

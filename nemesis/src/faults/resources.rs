@@ -1,4 +1,4 @@
-//! Disks that fail or are slow, and nodes that get little processor time or memory.
+//! Disks that fail or are slow, and nodes that get little CPU time or memory.
 
 use crate::description::{Draw, Effect, FaultType, Need, Variant};
 use crate::intent::Intent;
@@ -25,10 +25,10 @@ pub const DISK: FaultType = FaultType {
 pub const PRESSURE: FaultType = FaultType {
     needs: &[Need::ControlGroups],
     variants: &[
-        Variant::new("cpu", "little processor time").with(&LIMIT),
+        Variant::new("cpu", "little CPU time").with(&LIMIT),
         // Not every target can limit memory.
         Variant::new("memory", "little memory").with(&SPARE).not_in_swarms(),
-        Variant::new("freeze", "frozen by the control group"),
+        Variant::new("freeze", "frozen by the cgroup"),
     ],
     parameters: &[LIMIT, SPARE],
     draw: draw_pressure,
@@ -39,7 +39,7 @@ pub const PRESSURE: FaultType = FaultType {
 pub const DELAY: Parameter =
     Parameter::new("delay", Unit::Milliseconds, "the extra time of each sync").of(&["slow"]);
 pub const LIMIT: Parameter =
-    Parameter::new("limit", Unit::Permille, "the share of one processor that a node gets")
+    Parameter::new("limit", Unit::Permille, "the share of one CPU that a node gets")
         .within(1, u16::MAX as i64)
         .of(&["cpu"]);
 pub const SPARE: Parameter =

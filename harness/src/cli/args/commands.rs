@@ -45,7 +45,7 @@ pub enum Command {
     Bench {
         #[command(flatten)]
         args: BenchArgs,
-        /// Also measure this program, another checker, on the generated histories of registers
+        /// Also measure this program, another checker, on the generated histories of registers.
         ///
         /// It gets the path of a history.jsonl, and prints a JSON object with its "name", its "verdict" (valid, invalid or unknown), the
         /// "seconds" that it took to check the parsed history, and its peak "memory" in bytes.
