@@ -48,12 +48,20 @@ impl Shrinker {
 
         let is_shrunk = smallest.is_some();
         self.best = smallest.unwrap_or(whole);
-        if !is_shrunk && self.reproduce() {
+        if !is_shrunk && self.reproduce_beside_budget() {
             self.apply(passes::CHEAP);
             self.apply(passes::LAST);
             return true;
         }
         is_shrunk
+    }
+
+    /// Repeats the anomaly without counting the runs. Their number is bounded anyway, and a budget that ended here would leave no result.
+    fn reproduce_beside_budget(&mut self) -> bool {
+        let budget = std::mem::replace(&mut self.trials.budget, u32::MAX);
+        let has_occurred = self.reproduce();
+        self.trials.budget = budget;
+        has_occurred
     }
 
     /// Makes a small run of the plan the best one, with its faults written down.

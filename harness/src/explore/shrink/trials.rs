@@ -45,7 +45,7 @@ pub struct Trials {
     /// The value of `--tries`.
     tries: Option<u32>,
     /// What is left of [`Limits::runs`].
-    budget: u32,
+    pub(super) budget: u32,
     pub(super) deadline: Instant,
     pub stop: Arc<AtomicBool>,
     /// Shows the progress.

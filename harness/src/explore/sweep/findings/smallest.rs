@@ -57,11 +57,14 @@ impl Sweep {
                 if !stop.load(Ordering::Relaxed) {
                     listener.status(&format!("shrinking {symptom}"));
                     // A search that fails or panics must not cost the results of the sweep.
-                    triage.shrunk.extend(
-                        catch_unwind(AssertUnwindSafe(|| self.shrink_run(&line, symptom, &open, stop)))
-                            .ok()
-                            .flatten(),
-                    );
+                    let shrink = AssertUnwindSafe(|| self.shrink_run(&line, symptom.clone(), &open, stop));
+                    match catch_unwind(shrink).ok().flatten() {
+                        Some(shrunk) => triage.shrunk.push(shrunk),
+                        None if stop.load(Ordering::Relaxed) => {}
+                        None => listener.warning(&format!(
+                            "a run with {symptom:?} could not be shrunk; `tribunal shrink` tries for longer, or says why"
+                        )),
+                    }
                 }
                 // The signal also ends the search in progress.
                 unfinished += usize::from(stop.load(Ordering::Relaxed));
@@ -183,10 +186,20 @@ mod tests {
     use crate::explore::sweep::directory;
     use serde_json::json;
     use std::cell::RefCell;
+    use std::sync::atomic::AtomicUsize;
+
+    #[derive(Default)]
+    struct Warnings(AtomicUsize);
+
+    impl Listener for Warnings {
+        fn warning(&self, _text: &str) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
 
     /// Shrinks three different anomalies, of which the second is one of real processes. Returns the stores whose runs were
-    /// opened, and the number of unfinished searches.
-    fn opened(is_interrupted: bool) -> (Vec<String>, usize) {
+    /// opened, and the numbers of unfinished searches and of warnings.
+    fn opened(is_interrupted: bool) -> (Vec<String>, usize, usize) {
         let local = json!({"systems": ["raft"], "options": ["--on", "local"]});
         let suite = json!({"seeds": "2", "test": [{"systems": ["raft"]}, local]});
         let plan = serde_json::from_value(json!({"suite": suite, "shard": [0, 1]})).unwrap();
@@ -208,18 +221,19 @@ mod tests {
             stop.store(is_interrupted, Ordering::Relaxed);
             Err(HarnessError::new("open it", "it is empty"))
         };
-        let unfinished = sweep.shrink(&results, &mut Triage::default(), open, &stop, &Silent);
-        (opened.take(), unfinished)
+        let warnings = Warnings::default();
+        let unfinished = sweep.shrink(&results, &mut Triage::default(), open, &stop, &warnings);
+        (opened.take(), unfinished, warnings.0.into_inner())
     }
 
     #[test]
     fn simulated_anomalies_are_shrunk_also_beside_real_processes() {
-        assert_eq!(opened(false), (vec!["a".to_owned(), "c".to_owned()], 0));
+        assert_eq!(opened(false), (vec!["a".to_owned(), "c".to_owned()], 0, 2));
     }
 
     #[test]
     fn an_interrupted_sweep_shrinks_no_further_anomaly() {
-        assert_eq!(opened(true), (vec!["a".to_owned()], 2));
+        assert_eq!(opened(true), (vec!["a".to_owned()], 2, 0));
     }
 
     #[test]
