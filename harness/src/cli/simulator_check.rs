@@ -1,11 +1,13 @@
 //! `tribunal doctor SYSTEM --on sim`: tries whether a definition runs in the simulator, and repeats exactly there.
 
 use crate::cli::terminal::signals;
+use crate::report::count::counted;
 use crate::run::{Reporter, RunResult, Test};
-use crate::spec::{Faults, Target, TestSpec};
+use crate::spec::{Faults, Target, TestSpec, api};
 use checkers::Verdict;
 use cluster::HarnessError;
 use std::time::{Duration, Instant};
+use systems::internal::SystemSpec;
 
 /// The length and the rate of the two tests.
 const TIME: Duration = Duration::from_secs(5);
@@ -25,26 +27,33 @@ impl Reporter for Warnings {
 ///
 /// # Errors
 /// At the first step that fails.
-pub fn try_twice(system: &str, nodes: Option<u16>, step: fn(&str, &str)) -> Result<(), HarnessError> {
+pub fn try_twice(
+    name: &str,
+    system: &SystemSpec,
+    nodes: Option<u16>,
+    step: fn(&str, &str),
+) -> Result<(), HarnessError> {
     let store =
         tempfile::tempdir().map_err(|error| HarnessError::new("create a temporary directory", error))?;
-    let spec = TestSpec {
+    let mut spec = TestSpec {
         on: Target::SimulatedServers,
         nodes,
-        time_limit: TIME,
-        rate: RATE,
         faults: Faults::List("none".to_owned()),
         seed: Some(1),
         store: store.path().to_owned(),
-        ..TestSpec::new(system)
+        ..TestSpec::new(name)
     };
+    // A workload for any API needs a whole test to make enough comparisons.
+    if api::of_test(&spec, system).is_none() {
+        (spec.time_limit, spec.rate) = (TIME, RATE);
+    }
     let mut warnings = Warnings::default();
     let mut run = || Test::from(spec.clone()).prepare()?.run(&mut warnings, &*signals::stop_flag()?);
 
     let (begin, first) = (Instant::now(), succeeded(run()?)?);
     step("definition", "valid");
-    let (nodes, tally) = (first.file.nodes, &first.analysis.tally);
-    step("cluster", &format!("{nodes} nodes on sim; {} of {} operations succeeded", tally.ok, tally.calls));
+    let (nodes, tally) = (counted(first.file.nodes, "node", "nodes"), &first.analysis.tally);
+    step("cluster", &format!("{nodes} on sim; {} of {} operations succeeded", tally.ok, tally.calls));
     let simulated = first.history.entries().last().map_or(0.0, |last| last.time.0 as f64 / 1e9);
     step("speed", &format!("{simulated:.1} s simulated in {:.1} s", begin.elapsed().as_secs_f64()));
 

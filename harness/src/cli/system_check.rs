@@ -83,7 +83,7 @@ fn try_system(name: &str, system: SystemSpec, args: &DoctorArgs) -> Result<(), H
     let guarantees = guarantees::check(definition)?;
 
     if args.targets.on == Some(TargetName::Sim) {
-        return super::simulator_check::try_twice(name, args.nodes, step);
+        return super::simulator_check::try_twice(name, &system, args.nodes, step);
     }
 
     let target = target(name, args)?;
@@ -211,7 +211,9 @@ fn try_apis(cluster: &mut dyn Cluster, definition: &Description, rules: &Rules) 
             step(label, remark);
         }
         if report.verdict != Verdict::Valid {
-            return Err(HarnessError::new(format!("use the workload {name}"), report));
+            // `doctor` has no such option, and its time follows from `settle`.
+            let why = report.to_string().replace("--time-limit, or use fewer faults", "`settle`");
+            return Err(HarnessError::new(format!("use the workload {name}"), why));
         }
         step(name, &report.summary);
     }

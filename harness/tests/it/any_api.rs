@@ -85,7 +85,10 @@ fn commands_of_redis_are_compared_across_a_restart() {
 #[ignore = "soak: makes 10,000 pairs"]
 fn soak_a_sound_service_has_no_alarm() {
     let (project, mut pairs, mut seed) = (board(), 0, 0);
-    assert!(project.expect(0, "doctor board.toml --on local").out.contains("serial pairs"));
+    assert!(project.expect(0, "doctor board.toml --on sim").out.contains("the same history"));
+    // The time of this trial grows with `settle`, and must suffice on a busy machine.
+    project.write("patient.toml", &project.read("board.toml").replace("300ms", "4s"));
+    assert!(project.expect(0, "doctor patient.toml --on local").out.contains("serial pairs"));
     while pairs < 10_000 {
         seed += 1;
         project.expect(0, &format!("test board.toml --on local --seed {seed}"));
