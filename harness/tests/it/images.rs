@@ -223,6 +223,11 @@ fn soak_five_simulated_containers_repeat_exactly_and_a_search_finds_their_bugs()
         services.twice(&format!("test app.toml --on sim --seed {seed} --time-limit 15s {faults}"));
     }
 
+    project.write(
+        "known-findings.toml",
+        "[[finding]]\nreason = 'PostgreSQL never starts again if it is killed between creating and writing a lock file'\n\
+         system = 'shop.yaml'\nsymptoms = ['deaths: unexpected exit: * lock file * is empty']\nneeds = ['restart']",
+    );
     for (bug, symptom) in [
         ("grpc", "charges=[3-9]"),
         ("https", "charges=[3-9]"),

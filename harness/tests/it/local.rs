@@ -86,7 +86,8 @@ fn soak_known_bugs_are_found_on_real_processes() {
         ("log-not-persisted", "kill"),
         ("vote-ignores-log", "partition,kill"),
         ("reads-without-quorum", "partition,pause"),
-        ("no-truncation", "partition,kill,pause"),
+        // Only a leader that is cut off gets conflicting entries. Faults at random nodes show the bug with too few seeds.
+        ("no-truncation", "partition:primaries"),
     ];
     for (bug, nemesis) in hunts {
         let found = (1..=20).find_map(|seed| Some((seed, find_violation(bug, nemesis, seed)?)));

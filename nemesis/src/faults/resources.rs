@@ -38,10 +38,9 @@ pub const PRESSURE: FaultType = FaultType {
 
 pub const DELAY: Parameter =
     Parameter::new("delay", Unit::Milliseconds, "the extra time of each sync").of(&["slow"]);
-pub const LIMIT: Parameter =
-    Parameter::new("limit", Unit::Permille, "the share of one CPU that a node gets")
-        .within(1, u16::MAX as i64)
-        .of(&["cpu"]);
+pub const LIMIT: Parameter = Parameter::new("limit", Unit::Permille, "the share of one CPU that a node gets")
+    .within(1, u16::MAX as i64)
+    .of(&["cpu"]);
 pub const SPARE: Parameter =
     Parameter::new("spare", Unit::Kibibytes, "how much more memory than now a node may use").of(&["memory"]);
 
