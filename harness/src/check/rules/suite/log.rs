@@ -224,7 +224,7 @@ impl SuiteLog {
             (false, true) if !last.has_successes => {
                 format!("failed at {first} during a fault, and no test is left to show a recovery{remarks}")
             }
-            (false, _) => format!("failed at {first} during a fault, then recovered{remarks}"),
+            (false, _) => format!("first failed at {first} during a fault, then recovered{remarks}"),
         };
         Some(match anomalies.is_empty() {
             false => Report::invalid(&check.name, summary, anomalies),
