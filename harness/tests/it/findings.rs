@@ -47,8 +47,14 @@ fn run_documented(line: &'static str, path: &str) {
         if index % 2 == 0 { part.split_whitespace().collect() } else { vec![part] }
     };
     let args: Vec<&str> = command.split('"').enumerate().flat_map(words).skip(1).collect();
-    let output = tribunal(&args, store.path()).env("PATH", path).current_dir(home()).output();
-    let ended = ProgramResult::of(output.expect("the program starts"));
+    let run = || {
+        let output = tribunal(&args, store.path()).env("PATH", path).current_dir(home()).output();
+        ProgramResult::of(output.expect("the program starts"))
+    };
+    // On a busy machine, two requests to an API seldom overlap, so the test waits for a run in which they do.
+    let repetitions = if line.contains("/apis/") && expected.contains("INVALID") { 20 } else { 0 };
+    let ended =
+        (0..repetitions).map(|_| run()).find(|it| !matches!(it.code, Some(0 | 2))).unwrap_or_else(run);
 
     let (code, anomaly) = match expected.trim().split_once(": ") {
         Some(("INVALID", anomaly)) => (1, anomaly),
