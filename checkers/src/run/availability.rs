@@ -31,7 +31,7 @@ struct MeasuredRun<'h> {
     end: Time,
 }
 
-/// A part of the main phase in which no call succeeded.
+/// A part of the main phase in which no call succeeded. It begins only when a client waits for an answer.
 #[derive(Clone, Copy)]
 struct Outage {
     from: Time,
@@ -75,19 +75,29 @@ impl<'h> MeasuredRun<'h> {
     }
 
     fn longest_outage(&self) -> Outage {
-        let inside = |time: &Time| (self.begin..=self.end).contains(time);
-        let done = self.history.entries().iter().filter_map(|entry| match &entry.event {
-            Event::Complete { outcome: Outcome::Ok(_), .. } => Some(entry.time).filter(inside),
-            _ => None,
-        });
         let mut longest = Outage { from: self.begin, to: self.begin };
-        let mut last = self.begin;
-        for time in done.chain([self.end]) {
-            if time.since(last) > longest.length() {
-                longest = Outage { from: last, to: time };
+        let mut consider = |since: Option<Time>, to: Time| {
+            let outage = Outage { from: since.unwrap_or(to).max(self.begin), to };
+            if to > outage.from && outage.length() > longest.length() {
+                longest = outage;
             }
-            last = time;
+        };
+
+        let (mut since, mut open) = (None, 0usize);
+        for entry in self.history.entries().iter().take_while(|entry| entry.time <= self.end) {
+            match &entry.event {
+                Event::Invoke { .. } => (since, open) = (since.or(Some(entry.time)), open + 1),
+                Event::Complete { outcome, .. } => {
+                    open = open.saturating_sub(1);
+                    if outcome.is_ok() {
+                        consider(since, entry.time);
+                        since = (open > 0).then_some(entry.time);
+                    }
+                }
+                _ => {}
+            }
         }
+        consider(since, self.end);
         longest
     }
 
@@ -287,11 +297,25 @@ mod tests {
     #[test]
     fn an_outage_is_measured() {
         let measures = measured(&outage());
-        assert_eq!(measures["longest outage"], "1.29 s (from 0.210s to 1.500s; active faults: kill n1)");
+        assert_eq!(measures["longest outage"], "1.20 s (from 0.300s to 1.500s; active faults: kill n1)");
         assert_eq!(measures["successes a second in the main phase"], "1.5");
         assert_eq!(measures["ok"], "3 (75.0 %)");
         assert_eq!(measures["unknown"], "1 (25.0 %)");
         assert_eq!(measures["latency of read"], "p50 20.0 ms, p99 500.0 ms, max 500.0 ms");
+    }
+
+    #[test]
+    fn a_time_in_which_no_client_waits_is_no_outage() {
+        let mut history = History::new();
+        history.push(Time::ZERO, Event::Phase(Phase::Main)).unwrap();
+        read(&mut history, 0, 3000);
+        read(&mut history, 1, 3010);
+        done(&mut history, 0, 3020, ok());
+        done(&mut history, 1, 3070, ok());
+        read(&mut history, 0, 6000);
+        done(&mut history, 0, 6010, ok());
+        history.push(Time::from_millis(9000), Event::Phase(Phase::Heal)).unwrap();
+        assert_eq!(measured(&history)["longest outage"], "50.0 ms (from 3.020s to 3.070s; no active faults)");
     }
 
     #[test]
