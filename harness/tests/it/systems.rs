@@ -63,10 +63,14 @@ impl Example {
 
     /// Tests the example on this machine. The environment names an HTTP proxy, to which no request may go.
     fn test(&self, args: &[&str]) -> ProgramResult {
+        self.test_for("8s", args)
+    }
+
+    fn test_for(&self, time: &str, args: &[&str]) -> ProgramResult {
         let proxy = TcpListener::bind("127.0.0.1:0").expect("there is a free port");
         let address = proxy.local_addr().expect("it listens");
         let definition = self.path("kv/kv.toml").display().to_string();
-        let common = ["test", &definition, "--on", "local", "--time-limit", "8s", "--rate", "200"];
+        let common = ["test", &definition, "--on", "local", "--time-limit", time, "--rate", "200"];
         let mut command = tribunal(&[&common, args].concat(), &self.store());
         command.env("http_proxy", format!("http://{address}")).env_remove("no_proxy").env_remove("NO_PROXY");
         let ended = ProgramResult::of(command.output().expect("the program starts"));
@@ -212,7 +216,7 @@ fn soak_clients_can_be_written_in_other_languages() {
         fs::write(example.path("kv").join(client), text).expect("the directory is ours");
         example.change("\"python3\", \"client.py\"", &format!("{interpreter:?}, {client:?}"));
         // The shell starts several programs for each operation, which takes long on a busy machine.
-        let ended = example.test(&["--nemesis", "none", "--timeout", "5s"]);
+        let ended = example.test_for("40s", &["--nemesis", "none", "--timeout", "5s"]);
         assert_eq!(ended.code, Some(0), "{client}: {}", ended.transcript());
     }
 }
