@@ -5,6 +5,7 @@
 #![expect(unsafe_code, reason = "memchr(3), cpuid")]
 
 use super::tracee::{Mapping, Registers, Tracee};
+use crate::elf;
 use iced_x86::{Decoder, Instruction, Mnemonic, Register, RflagsBits};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -60,30 +61,9 @@ pub fn prepare(tracee: Tracee, range: Range<u64>, offset: u64, file: &File) {
     }
 }
 
-/// Returns the parts of a file in ELF that have code. An executable segment can also have constants, so sections are preferred.
-fn code_of(file: &File) -> Option<Vec<Range<u64>>> {
-    let words = |offset: u64| {
-        let mut bytes = [[0; 8]; 8];
-        file.read_exact_at(bytes.as_flattened_mut(), offset).ok().map(|()| bytes.map(u64::from_le_bytes))
-    };
-    let [.., segments, sections, _, counts] =
-        words(0).filter(|header| header[0].to_le_bytes().starts_with(b"\x7fELF\x02"))?;
-    let table = |begin: u64, size: u64, count: u64| {
-        (0..count & 0xffff).map_while(move |it| words(begin.checked_add(it * size)?))
-    };
-
-    // These are the flags `SHF_EXECINSTR` and `PF_X`.
-    let sections = table(sections, 64, counts >> 32).filter(|entry| entry[1] & 4 != 0);
-    let sections =
-        Vec::from_iter(sections.map(|[_, _, _, offset, size, ..]| offset..offset.saturating_add(size)));
-    let segments = table(segments, 56, counts).filter(|entry| entry[0] >> 32 & 1 != 0);
-    let segments = segments.map(|[_, offset, _, _, size, ..]| offset..offset.saturating_add(size));
-    Some(if sections.is_empty() { segments.collect() } else { sections })
-}
-
 fn search_file(file: &File, length: u64) -> Vec<Patch> {
     let (mut patches, mut buffer) = (Vec::new(), vec![0; CHUNK + 2 * CONTEXT]);
-    for part in code_of(file).unwrap_or_default() {
+    for part in elf::code_ranges(file) {
         for chunk in (part.start..part.end.min(length)).step_by(CHUNK) {
             let begin = chunk.saturating_sub(CONTEXT as u64).max(part.start);
             let code = &mut buffer[..(part.end.min(chunk + (CHUNK + CONTEXT) as u64) - begin) as usize];
@@ -272,7 +252,7 @@ mod tests {
             (std::fs::read("/bin/sh").unwrap(), tempfile::tempfile().unwrap(), Rng::new(1));
         for round in 0..tiers::scaled(30, 2_000) {
             file.write_all_at(&whole, 0).unwrap();
-            assert!(code_of(&file).is_some_and(|parts| !parts.is_empty()));
+            assert!(!elf::code_ranges(&file).is_empty());
             let place =
                 if round % 2 == 0 { rng.below(64) } else { whole.len() as u64 - rng.between(8, 1_500) };
             file.write_all_at(&rng.bits().to_le_bytes(), place).unwrap();
