@@ -224,8 +224,8 @@ pub struct TestArgs {
     /// What a disk keeps in a power cut: ext4, or posix for only what was synced [default: ext4, unless the definition chooses]
     #[arg(long, value_parser = str::parse::<DiskModel>, value_name = "MODEL", help_heading = "Faults", hide_short_help = true)]
     pub disk_model: Option<DiskModel>,
-    /// Sync the files of a server's first start, or leave them to power cuts: synced or unsynced [default: synced for four
-    /// of five seeds; unsynced with --plan]
+    /// Sync the files of a server's first start (synced), leave them to power cuts (unsynced), or kill a simulated server at
+    /// the Nth write, sync or rename of that start (killed:N) [default: synced in 80 % of runs; unsynced with --plan]
     #[arg(long, value_parser = str::parse::<FirstStart>, value_name = "STATE", help_heading = "Faults", hide_short_help = true)]
     pub first_start: Option<FirstStart>,
 }
