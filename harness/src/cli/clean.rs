@@ -49,7 +49,7 @@ pub fn clean(infrastructure: InfrastructureArgs) -> Exit {
         Err(why) => report_step(Err(why.to_string())),
     }
     for group in live::clean_groups() {
-        let removed = group.map(|group| format!("removed the control group {}", group.display()));
+        let removed = group.map(|group| format!("removed the cgroup {}", group.display()));
         report_step(removed.map_err(|why| why.to_string()));
     }
     for container in live::clean_external_containers() {

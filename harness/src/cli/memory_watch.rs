@@ -25,7 +25,7 @@ pub fn start(end: impl FnOnce(String) + Send + 'static) {
             thread::sleep(Duration::from_millis((spare / BYTES_PER_MS).clamp(1, MAX_PAUSE_MS)));
         }
         end(format!(
-            "the {} MiB of memory of its control group are nearly used up; raise that limit, or lower --memory-budget",
+            "the {} MiB of memory of its cgroup are nearly used up; raise that limit, or lower --memory-budget",
             limit >> 20
         ));
     });

@@ -37,7 +37,7 @@ bug, or the rule of a paper that it breaks. This page is generated from the code
 const DETECTED: &str = "
 ## What each workload finds
 
-The table names one [known bug](bugs.md) that each workload finds. If the last column lists no other workload, a test verifies that
+The table names one [planted bug](bugs.md) that each workload finds. If the last column lists no other workload, a test verifies that
 the other workloads of the protocol miss this bug, and that the invariant checks of the simulator miss it too.
 
 | Workload | Bug | Protocol | Also found by |

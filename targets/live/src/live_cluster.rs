@@ -36,7 +36,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Why some faults cannot be injected into systemd services.
 const NO_UNITS: &str =
-    "systemd manages the data and control groups of these nodes: define the system with `start`, not `unit`";
+    "systemd manages the data and cgroups of these nodes: define the system with `start`, not `unit`";
 /// The advice if a run could not remove everything that it created.
 const CLEAN: &str = "once this program has ended, `tribunal clean` removes what remains; give it the same \
                      --hosts or --docker-command";

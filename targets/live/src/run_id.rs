@@ -35,7 +35,7 @@ static THIS_MACHINE: LazyLock<u32> = LazyLock::new(|| {
 impl RunId {
     /// Returns a unique name for a new control group. It identifies the run and ends with `of`, such as a node's id.
     pub fn group_name(of: impl std::fmt::Display) -> Result<String, String> {
-        let run = RunId::new().map_err(|why| format!("cannot choose a name for a control group: {why}"))?;
+        let run = RunId::new().map_err(|why| format!("cannot choose a name for a cgroup: {why}"))?;
         Ok(run.object_name(of))
     }
 

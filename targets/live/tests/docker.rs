@@ -185,7 +185,7 @@ fn a_container_is_frozen_and_limited_by_its_own_control_group() {
     let press = |node, pressure| Fault::Press { nodes: nodes([node]), pressure };
     bench.connect_clients(1, 1);
     let frozen = installed(bench.inject(press(1, Pressure::Freeze)));
-    assert_eq!(frozen, "n1's control group is frozen");
+    assert_eq!(frozen, "n1's cgroup is frozen");
     let read = bench.call(1, Call::Read { key: Key(0) }, SHORT_TIMEOUT);
     assert!(read.is_unknown(), "a frozen node does not answer");
     assert_eq!(bench.repair(FaultKind::Pressure), "n1 has no resource limit any more");

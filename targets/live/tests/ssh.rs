@@ -420,7 +420,7 @@ fn pressure(machines: &Path) {
     assert_eq!(groups().lines().count(), 1, "{}", groups());
     // A new limit replaces the first one.
     let evidence = installed(bench.inject(press(1, Pressure::Freeze)));
-    assert_eq!(evidence, "n1's control group is frozen");
+    assert_eq!(evidence, "n1's cgroup is frozen");
     assert_eq!(groups().lines().count(), 1, "{}", groups());
     assert!(bench.write_times_out(1));
     let evidence = installed(bench.inject(Fault::Repair { kind: FaultKind::Pressure }));

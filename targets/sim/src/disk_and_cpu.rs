@@ -23,11 +23,11 @@ impl<P: Protocol> Simulation<P> {
         if pressure == Pressure::Freeze {
             self.pause(node)?;
             self.machine(node).frozen = true;
-            return Some(fact!("frozen", "its control group is frozen"));
+            return Some(fact!("frozen", "its cgroup is frozen"));
         }
         let Pressure::Cpu { permille } = pressure else { return None };
         self.machine(node).throttle = Some(Throttle::new(permille));
-        Some(fact!("limited", "its processor time is limited to {permille}‰", permille))
+        Some(fact!("limited", "its CPU time is limited to {permille}‰", permille))
     }
 
     /// Removes all resource limits, resumes frozen nodes, and returns the result of this repair.

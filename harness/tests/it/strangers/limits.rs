@@ -71,12 +71,11 @@ fn a_check_in_a_small_control_group_ends_with_a_verdict_or_a_message() {
     shell.current_dir(project.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = shell.spawn().expect("there is a shell");
     let (name, limit) = (format!("tribunal-test-check-{}", child.id()), Limit::Memory { spare: 48 << 20 });
-    let mut group =
-        AppliedLimit::in_new_group(&name, &[child.id()], limit).expect("there are control groups");
+    let mut group = AppliedLimit::in_new_group(&name, &[child.id()], limit).expect("there are cgroups");
     drop(child.stdin.take());
 
     let ended = ProgramResult::of(child.wait_with_output().expect("it is ours"));
     group.release().expect("it is ours");
-    let is_explained = ended.out.contains("small.edn: VALID") && ended.err.contains("its control group");
+    let is_explained = ended.out.contains("small.edn: VALID") && ended.err.contains("its cgroup");
     assert!(ended.code == Some(2) && is_explained, "{}", ended.transcript());
 }

@@ -29,7 +29,7 @@ pub fn set(group: &Path, name: &str, value: &str) -> Result<(), CgroupError> {
     };
     set(NAMESPACES[0])
         .or_else(|_| set(NAMESPACES[1]))
-        .map_err(CgroupError::at("set an extended attribute of the control group", group))
+        .map_err(CgroupError::at("set an extended attribute of the cgroup", group))
 }
 
 /// Returns the extended attribute `name` of the control group at the path `group`; `None` if it has none of that name.

@@ -52,7 +52,7 @@ impl Hierarchy {
         };
         choose(&mounts, controller, has).ok_or_else(|| {
             let why = io::Error::new(io::ErrorKind::NotFound, "no mounted hierarchy has this controller");
-            CgroupError::new(format!("find control groups for {}", controller.name()), why)
+            CgroupError::new(format!("find cgroups for {}", controller.name()), why)
         })
     }
 
@@ -62,7 +62,7 @@ impl Hierarchy {
     /// # Errors
     /// If there is no such process, or its group is not below the mount point.
     pub fn group_of(&self, pid: u32, controller: Controller) -> Result<PathBuf, CgroupError> {
-        let doing = || format!("find the control group of process {pid}");
+        let doing = || format!("find the cgroup of process {pid}");
         let path = format!("/proc/{pid}/cgroup");
         let lines = fs::read_to_string(path).map_err(|why| CgroupError::new(doing(), why))?;
         let group = group(&lines, self.unified, controller).and_then(|group| self.below(&group));

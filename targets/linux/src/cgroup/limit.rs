@@ -122,7 +122,7 @@ impl AppliedLimit {
         let hierarchy = Hierarchy::with(controller)?;
         let group = hierarchy.group_of(pid, controller)?;
         if group == hierarchy.mount || group == hierarchy.group_of(std::process::id(), controller)? {
-            let why = std::io::Error::other("it shares its control group with other processes");
+            let why = std::io::Error::other("it shares its cgroup with other processes");
             return Err(CgroupError::new(format!("limit process {pid} alone"), why));
         }
         let mut limit = AppliedLimit::unset(limit, hierarchy, group, false);

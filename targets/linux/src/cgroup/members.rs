@@ -97,7 +97,7 @@ pub fn enter(
         if let Err(why) = put(pid, group)
             && why.raw_os_error() != Some(libc::ESRCH)
         {
-            let doing = format!("move process {pid} to the control group {}", group.display());
+            let doing = format!("move process {pid} to the cgroup {}", group.display());
             return Err(CgroupError::new(doing, why));
         }
     }

@@ -50,7 +50,7 @@ pub fn create_group(
         return Err(refusals.swap_remove(place));
     }
     let why = refusals.iter().map(|why| why.to_string()).collect::<Vec<_>>().join("; ");
-    Err(CgroupError::new(format!("create a control group for {}", controller.name()), io::Error::other(why)))
+    Err(CgroupError::new(format!("create a cgroup for {}", controller.name()), io::Error::other(why)))
 }
 
 fn make_in(
@@ -66,7 +66,7 @@ fn make_in(
     if unified {
         enable_for_children(controller, parent)?;
     }
-    let made = fs::create_dir(group).map_err(CgroupError::at("create the control group", group));
+    let made = fs::create_dir(group).map_err(CgroupError::at("create the cgroup", group));
     let marked = made.and_then(|()| {
         members::mark(group, from, unified).inspect_err(|_| {
             // It was created just now and is empty.
@@ -82,7 +82,7 @@ fn make_in(
 /// Makes sure that children of this group have the controller, and can contain processes.
 fn enable_for_children(controller: Controller, parent: &Path) -> Result<(), CgroupError> {
     let refuse = |why: &str| {
-        let doing = format!("create a control group in {}", parent.display());
+        let doing = format!("create a cgroup in {}", parent.display());
         Err(CgroupError::new(doing, io::Error::other(why.to_owned())))
     };
     if !is_root(parent) && read(parent, "cgroup.type") != "domain" {

@@ -24,8 +24,7 @@ const MEMORY: usize = 2 << 20;
 /// # Errors
 /// If not: why, and what to do about it.
 pub fn check_support(name: &str, limit: Limit) -> Result<(), String> {
-    let busy =
-        Busy::start().map_err(|why| format!("cannot start a process to test control groups: {why}"))?;
+    let busy = Busy::start().map_err(|why| format!("cannot start a process to test cgroups: {why}"))?;
     check(&busy, name, limit).map_err(|why| match advice(&why) {
         Some(advice) => format!("{why}; {advice}"),
         None => why.to_string(),
@@ -35,10 +34,10 @@ pub fn check_support(name: &str, limit: Limit) -> Result<(), String> {
 fn advice(why: &CgroupError) -> Option<&'static str> {
     match why.source.kind() {
         io::ErrorKind::PermissionDenied => Some(
-            "run as root, or in a delegated control group: `systemd-run --user --scope -p Delegate=yes tribunal …`",
+            "run as root, or in a delegated cgroup: `systemd-run --user --scope -p Delegate=yes tribunal …`",
         ),
-        io::ErrorKind::ReadOnlyFilesystem => Some("mount the control groups writable"),
-        io::ErrorKind::NotFound => Some("mount the control groups, as most systems do at /sys/fs/cgroup"),
+        io::ErrorKind::ReadOnlyFilesystem => Some("mount the cgroups writable"),
+        io::ErrorKind::NotFound => Some("mount the cgroups, as most systems do at /sys/fs/cgroup"),
         _ => None,
     }
 }
@@ -72,7 +71,7 @@ fn check(busy: &Busy, name: &str, limit: Limit) -> Result<(), CgroupError> {
         return Ok(());
     }
     let what = if effective { "it does not resume afterwards" } else { "the limit has no effect on it" };
-    let doing = format!("limit a process by the control group controller {}", limit.controller().name());
+    let doing = format!("limit a process by the cgroup controller {}", limit.controller().name());
     Err(CgroupError::new(doing, io::Error::other(what)))
 }
 

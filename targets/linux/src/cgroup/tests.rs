@@ -149,7 +149,7 @@ fn an_existing_group_gets_its_settings_back() {
     soon(|| ticks(&busy) - before > 20);
     theirs.release().unwrap();
     let alone = AppliedLimit::in_existing_group(busy.id(), CPU, |_| Ok(())).unwrap_err().to_string();
-    assert!(alone.contains("shares its control group"), "{alone}");
+    assert!(alone.contains("shares its cgroup"), "{alone}");
     ended(busy);
 }
 

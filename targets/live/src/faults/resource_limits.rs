@@ -227,7 +227,7 @@ async fn observe_effect(
                 ));
             }
             Pressure::Freeze if now.frozen => {
-                return Ok(fact!("frozen", "{node}'s control group is frozen", node));
+                return Ok(fact!("frozen", "{node}'s cgroup is frozen", node));
             }
             _ => {}
         }

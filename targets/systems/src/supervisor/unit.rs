@@ -205,7 +205,7 @@ impl SystemdUnit {
         let [group] = self.properties(["ControlGroup"])?;
         if !group.is_empty() && std::env::var(CONTROL_GROUP).is_ok_and(|expected| expected != group) {
             return Err(format!(
-                "{name} runs in the control group {group}, where faults would not reach it: in the \
+                "{name} runs in the cgroup {group}, where faults would not reach it: in the \
                  definition, replace `unit` by `start`, the command that runs the server"
             ));
         }

@@ -60,7 +60,7 @@ impl Status {
         {
             let error = HarnessError::new("schedule a pod", explanation(condition));
             self.unscheduled = Some(error.advise(
-                "A pod requests a processor for each of --jobs; --pod FILE sets other requests and nodes.",
+                "A pod requests a CPU for each of --jobs; --pod FILE sets other requests and nodes.",
             ));
         }
         let container =

@@ -201,9 +201,9 @@ fn check_group_of(id: &str, settings: &SavedSettings) -> Result<(), CgroupError>
     let is_foreign = |file: &&Path| file.to_str().and_then(innermost_in) != Some(id);
     let Some(group) = settings.files().find(is_foreign).and_then(Path::parent) else { return Ok(()) };
     let why = "the engine has left the container in this group, which other processes may share; create the container \
-               with a control group of its own (without --cgroups=disabled)";
+               with a cgroup of its own (without --cgroups=disabled)";
     Err(CgroupError {
-        doing: format!("limit the container by the control group {}", group.display()),
+        doing: format!("limit the container by the cgroup {}", group.display()),
         source: io::Error::other(why),
     })
 }
@@ -305,7 +305,7 @@ mod tests {
         assert!(!names_container("0::/user.slice\n", &mounts, OTHER));
         assert!(
             !names_container(&format!("0::/docker/{OTHER}\n"), &mounts, ID),
-            "the control group takes precedence"
+            "the cgroup takes precedence"
         );
     }
 
