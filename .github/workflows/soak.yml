@@ -7,6 +7,10 @@ permissions:
   contents: read
 jobs:
   soak:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [tests, docs, fuzz, kernels, arm64]
     timeout-minutes: 360
     runs-on: ubuntu-latest
     container:
@@ -18,6 +22,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/tools
       - run: .ci/tools soak
-      - run: just soak
-      - if: ${{ !cancelled() }}
+      - run: just soak ${{ matrix.part }}
+      - if: ${{ !cancelled() && matrix.part == 'docs' }}
         run: cargo deny check advisories
