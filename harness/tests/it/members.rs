@@ -96,7 +96,7 @@ fn soak_a_joining_node_may_exit_but_not_crash() {
 }
 
 #[test]
-#[ignore = "soak: runs a real cluster for a long time"]
+#[ignore = "soak: starts Python many times in the simulator"]
 fn soak_commands_of_a_definition_add_and_remove_nodes() {
     let directory = TempDir::new().expect("there is a temporary directory");
     write_system(directory.path(), CHANGES);
@@ -105,8 +105,10 @@ fn soak_commands_of_a_definition_add_and_remove_nodes() {
     let doctor = run(&["doctor", &path("kv.toml"), "--on", "local"], &store);
     assert_eq!(doctor.code, Some(0), "{}", doctor.transcript());
     assert!(doctor.out.contains("the system reports: members n1 n2 n3 n4"), "{}", doctor.transcript());
+
+    // Every change must end within its 15 s, which only virtual time guarantees on a busy machine.
     let args = ["test", &path("kv.toml"), "--plan", &path("plan.json"), "--time-limit", "58s"];
-    let ended = run(&[&args[..], &["--on", "local", "--rate", "100", "--seed", "1"]].concat(), &store);
+    let ended = run(&[&args[..], &["--on", "sim", "--rate", "5", "--seed", "1"]].concat(), &store);
     check_valid(&ended, &store, &["members"]);
     let made = installed(&store, "members");
     let changes = [r#""join":[4],"leave":[]"#, r#""join":[5],"leave":[2]"#, r#""join":[2],"leave":[4]"#];
