@@ -319,9 +319,10 @@ impl Checker for Coverage {
             true => {
                 let made: usize = summary.faults.values().map(|made| made[0]).sum();
                 let faults = if made == 1 { "fault" } else { "faults" };
+                let successes = if last == 1 { "success" } else { "successes" };
                 Report::valid(
                     self.name(),
-                    format!("{main} successes in the main phase, {made} {faults}, {last} final successes"),
+                    format!("{main} successes in the main phase, {made} {faults}, {last} final {successes}"),
                 )
             }
             false => Report::unknown(self.name(), unknown_reasons.join("; ")),
