@@ -66,7 +66,7 @@ package *args:
 
 # Run `tribunal bench` with the profile that users install: checkers, protocols or clients
 bench *args="checkers":
-    cargo run --profile dist -- bench "$@"
+    cargo run --release -- bench "$@"
 
 # Measure the figures of the manual in one go, as root on an idle machine
 figures:
