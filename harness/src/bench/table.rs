@@ -130,7 +130,7 @@ impl Table {
         format!(
             "{processor}, {cores} cores, {memory_gib} GiB, Linux {kernel}, load {load}, tribunal {tribunal}\n\
              read: events per second that one core reads from disk; check: time for checking in memory, on all cores; cpu: its \
-             processor time;\n\
+             CPU time;\n\
              memory: its peak, without the history; total: time and peak memory of a `tribunal check` process; peer: the checker of --peer \
              (× how many times as long its check took)\n\n\
              {}",
