@@ -558,19 +558,23 @@ impl<'r, W: Write> Run<'r, W> {
         }
         self.hold_for_progress(executor, now);
 
-        self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
-        if executor.is_waiting()
-            || executor.next_due() <= now
-            || self.places.as_ref().is_some_and(|it| it.is_waiting())
-        {
-            let view = ClusterView { received: self.cluster.take_awaited_messages(), ..self.view(now) };
-            self.places.iter_mut().for_each(|places| places.strike(&view, executor));
-            let acts = executor.due_actions(&view);
-            let of_places =
-                self.places.as_mut().map_or(Ok(Vec::new()), |places| places.follow(executor, now))?;
-            self.cluster.await_messages([executor.awaited_messages(), of_places].concat());
-            acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
+        if !self.skipped.is_empty() {
+            self.skipped.drain(..).for_each(|fault| executor.record_skipped(&fault));
         }
+
+        // Most iterations end here. The executor is not optimised in the profile `release`, so they call it as little as possible.
+        let next_due = executor.next_due();
+        let is_waiting = executor.is_waiting() || self.places.as_ref().is_some_and(|it| it.is_waiting());
+        if !is_waiting && next_due > now {
+            return Ok(next_due);
+        }
+
+        let view = ClusterView { received: self.cluster.take_awaited_messages(), ..self.view(now) };
+        self.places.iter_mut().for_each(|places| places.strike(&view, executor));
+        let acts = executor.due_actions(&view);
+        let of_places = self.places.as_mut().map_or(Ok(Vec::new()), |places| places.follow(executor, now))?;
+        self.cluster.await_messages([executor.awaited_messages(), of_places].concat());
+        acts.into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
 
         Ok(if executor.is_waiting() {
             executor.next_due().min(now + TRIGGER_POLL_INTERVAL)
@@ -600,8 +604,10 @@ impl<'r, W: Write> Run<'r, W> {
             executor.part_fault_from_repairs(now);
         }
 
-        let is_between_faults = self.may_postpone && self.unrepaired.is_empty();
-        let is_due = |step: &&Step| is_between_faults && step.at <= now && !step.action.is_repair();
+        if !self.may_postpone || !self.unrepaired.is_empty() {
+            return;
+        }
+        let is_due = |step: &&Step| step.at <= now && !step.action.is_repair();
         let Some(step) = executor.next_step().filter(is_due) else { return };
 
         let is_early = match self.progress.as_mut() {
@@ -671,9 +677,12 @@ impl<'r, W: Write> Run<'r, W> {
             Balance::Random => self.balance.1.bits(),
             _ => worker.into(),
         };
-        let leaders = if self.balance.0 == Balance::Leader { self.cluster.primaries() } else { Vec::new() };
-        let leader = leaders.into_iter().find(|node| self.nodes.contains(node));
-        leader.unwrap_or(self.nodes[(turn % self.nodes.len() as u64) as usize])
+        if self.balance.0 == Balance::Leader
+            && let Some(leader) = self.cluster.primaries().into_iter().find(|node| self.nodes.contains(node))
+        {
+            return leader;
+        }
+        self.nodes[(turn % self.nodes.len() as u64) as usize]
     }
 
     fn inject_fault(&mut self, fault: Fault) -> Result<(), HarnessError> {
@@ -699,6 +708,10 @@ impl<'r, W: Write> Run<'r, W> {
     /// written, only repairs are executed.
     fn execute_actions(&mut self) -> Result<(), HarnessError> {
         let mut done = self.writer.commit().map_err(history_write_error);
+        if self.actions.is_empty() {
+            return done;
+        }
+
         let recorded = done.is_ok();
         for action in self.actions.drain(..) {
             let result = match action {
