@@ -20,9 +20,15 @@ image() {
     rm -r root layer.tar config.json manifest.json
 }
 
-"$1/package" --program "$TRIBUNAL_STATIC" packages
-mv packages/*-image.tar tribunal.tar
-rm -r packages
+# Packing takes a minute, so the image stays beside the program for the next test.
+kept=$TRIBUNAL_STATIC-$(cat "$TRIBUNAL_STATIC" "$1/package" | sha256sum | cut -c-16)-image.tar
+if [ ! -e "$kept" ]; then
+    "$1/package" --program "$TRIBUNAL_STATIC" packages
+    rm -f "$TRIBUNAL_STATIC"-*-image.tar
+    mv packages/*-image.tar "$kept"
+    rm -r packages
+fi
+cp "$kept" tribunal.tar
 
 python=(/usr/bin/python3 "/usr/lib/$(basename "$(realpath /usr/bin/python3)")" /usr/bin/env)
 image python "${python[@]}"
