@@ -1,12 +1,13 @@
-//! The files of the releases 5cec74d6, 4db06a49, 969d79cd and 417a6f0d are still read with their meaning. The samples are in `harness/tests/released`,
-//! and never change.
+//! The files of the releases 5cec74d6, 4db06a49, 969d79cd, 417a6f0d and 0.2.0 are still read with their meaning. The samples are in
+//! `harness/tests/released`, and never change.
 //!
 //! The program of 4db06a49 has written `bug.tribunal`, `compare.json`, `messages.jsonl`, `etcd-admin.toml` and the directories. The
 //! other definitions are files of these commits. The remaining samples are the examples of their manuals and tests; in `plan.json`
 //! of 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times. The program of 969d79cd has written
 //! the run `kv`. The corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version has added.
+//! It has also written all of its own samples.
 
-use crate::test_program::run;
+use crate::test_program::{data_of_page, run};
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
 use nemesis::{NemesisSpec, Plan};
 use std::fs;
@@ -304,4 +305,52 @@ fn a_search_keeps_its_triage_its_strikes_its_corpus_and_its_known_findings() {
     let strikes: u32 =
         searched.split_once("an action, in ").unwrap().1.split(' ').next().unwrap().parse().unwrap();
     assert!(strikes >= 64 && !searched.contains("damaged"), "{searched}");
+}
+
+#[test]
+fn a_page_keeps_the_needed_faults_and_the_sequence_diagram_of_its_run() {
+    let store = TempDir::new().unwrap();
+    let copy = copied("0.2.0/two-phase", &store);
+    let checked = run(&["check", &copy], store.path());
+    assert_eq!(checked.code, Some(1), "{}", checked.transcript());
+
+    let data = data_of_page(&fs::read_to_string(Path::new(&copy).join("report.html")).unwrap());
+    for part in [r#""runs":3882"#, "voted yes to t525"] {
+        assert!(data.contains(part), "{part}: {data}");
+    }
+}
+
+#[test]
+fn a_known_finding_with_a_frequency_still_excuses_its_race() {
+    let store = TempDir::new().unwrap();
+    let known = sample("0.2.0/known-findings.toml").display().to_string();
+    let excused = run(&["merge", &copied("0.2.0/sweep", &store), "--known", &known], store.path());
+    assert!(
+        excused.code == Some(0) && excused.out.contains("issue 8: still there, in 1 run"),
+        "{}",
+        excused.transcript()
+    );
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn the_stored_calls_to_an_api_repeat_their_race() {
+    let store = TempDir::new().unwrap();
+    let copy = PathBuf::from(copied("0.2.0/board", &store));
+    for name in ["board.py", "openapi.yaml"] {
+        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../targets/systems/examples/board");
+        fs::copy(example.join(name), copy.join(name)).unwrap();
+    }
+
+    let [definition, calls] =
+        ["system.toml", "operations.json"].map(|it| copy.join(it).display().to_string());
+    let options = "--on sim --seed 1 --set bug=unwatch --nemesis none --time-limit 11s --concurrency 2";
+    let args = [vec!["test", &definition, "--operations", &calls], options.split(' ').collect()].concat();
+    let ended = run(&args, store.path());
+    assert!(
+        ended.code == Some(1)
+            && ended.out.contains("race of DELETE /boards/{board}/watchers/{user} with itself"),
+        "{}",
+        ended.transcript()
+    );
 }

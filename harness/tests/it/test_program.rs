@@ -1,7 +1,9 @@
 //! Runs the program under test, reads what it has stored, and finds its processes.
 
+use base64::Engine;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use std::io::Read;
 use std::path::Path;
 use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
@@ -45,6 +47,17 @@ pub fn run(args: &[&str], store: &Path) -> ProgramResult {
 pub fn json_file(path: &Path) -> serde_json::Value {
     let bytes = std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     serde_json::from_slice(&bytes).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// Returns the data that a page has packed.
+pub fn data_of_page(page: &str) -> String {
+    let is_packed = |letter: char| letter.is_ascii_alphanumeric() || "+/=".contains(letter);
+    let packed = page.split(|letter| !is_packed(letter)).max_by_key(|word| word.len()).expect("it has data");
+    let bytes = base64::engine::general_purpose::STANDARD.decode(packed).expect("it is Base64");
+
+    let mut data = Vec::new();
+    flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut data).expect("it is gzip");
+    String::from_utf8_lossy(&data).into_owned()
 }
 
 /// Returns the digest of the latest run in a store.

@@ -2,10 +2,8 @@
 
 use super::Project;
 use crate::stale_read;
-use crate::test_program::ProgramResult;
-use base64::Engine;
+use crate::test_program::{ProgramResult, data_of_page};
 use std::fs;
-use std::io::Read;
 
 const SHORT: &str = "test raft --on sim --seed 1 --nodes 3 --time-limit 1s --nemesis none";
 
@@ -23,17 +21,6 @@ fn assert_refused(ended: &ProgramResult, why: &str) {
         "{why}: {}",
         ended.transcript()
     );
-}
-
-/// Returns the data that a page has packed.
-fn data_of_page(page: &str) -> String {
-    let is_packed = |letter: char| letter.is_ascii_alphanumeric() || "+/=".contains(letter);
-    let packed = page.split(|letter| !is_packed(letter)).max_by_key(|word| word.len()).expect("it has data");
-    let bytes = base64::engine::general_purpose::STANDARD.decode(packed).expect("it is Base64");
-
-    let mut data = Vec::new();
-    flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut data).expect("it is gzip");
-    String::from_utf8_lossy(&data).into_owned()
 }
 
 #[test]
