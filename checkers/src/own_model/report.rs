@@ -22,21 +22,24 @@ pub struct OwnModel;
 struct Tally {
     /// The smallest anomaly of each name.
     anomalies: BTreeMap<String, Anomaly>,
-    suspected: BTreeSet<String>,
-    /// The number of comparisons with a result, and without one.
+    /// The number of unconfirmed differences of each name.
+    suspected: BTreeMap<String, usize>,
+    /// The number of other comparisons with a result, and without one.
     decided: usize,
     undecided: usize,
 }
 
 impl Tally {
+    /// Returns the suspected differences that are no known anomaly. The workload does not confirm an anomaly twice.
+    fn unconfirmed(&self) -> impl Iterator<Item = (&String, &usize)> {
+        self.suspected.iter().filter(|(name, _)| !self.anomalies.contains_key(*name))
+    }
+
     fn count(&mut self, assessment: Assessment) {
         match assessment {
             Assessment::Agrees => self.decided += 1,
-            Assessment::Undecided => self.undecided += 1,
-            Assessment::Open(_, name) => {
-                self.undecided += 1;
-                self.suspected.extend(name);
-            }
+            Assessment::Undecided | Assessment::Open(_, None) => self.undecided += 1,
+            Assessment::Open(_, Some(name)) => *self.suspected.entry(name).or_default() += 1,
             Assessment::Differs(anomaly) => {
                 self.decided += 1;
                 if self.anomalies.get(&anomaly.name).is_none_or(|it| it.events.len() > anomaly.events.len()) {
@@ -87,8 +90,9 @@ impl Checker for OwnModel {
             format!("{} {noun}{}{rest}", it.decided, if it.decided == 1 { "" } else { "s" })
         });
         let summary = Vec::from_iter(counted).join(", ");
-        let [decided, undecided] =
-            tallies.iter().fold([0, 0], |[a, b], it| [a + it.decided, b + it.undecided]);
+        let unconfirmed = || tallies.iter().flat_map(|it| it.unconfirmed());
+        let decided = tallies.iter().map(|it| it.decided).sum();
+        let undecided = tallies.iter().map(|it| it.undecided).chain(unconfirmed().map(|it| *it.1)).sum();
         let doubt = match serial.anomalies.keys().next() {
             Some(name) => Some(format!(
                 "a serial pair gives the false alarm {name:?}; add its field to `ignore`, or exclude the operation"
@@ -100,11 +104,8 @@ impl Checker for OwnModel {
             None => why_too_little(&evidence, decided, undecided),
         };
 
-        let suspected = tallies
-            .iter()
-            .flat_map(|tally| tally.suspected.iter().filter(|it| !tally.anomalies.contains_key(*it)));
         let suspected = Vec::from_iter(
-            suspected.map(|it| format!("{it}; a fault or the end came before its confirmation")),
+            unconfirmed().map(|(name, _)| format!("{name}; a fault or the end came before its confirmation")),
         );
         let anomalies =
             [concurrent, interrupted, at_rest].into_iter().flat_map(|it| it.anomalies.into_values());

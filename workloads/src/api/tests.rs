@@ -119,6 +119,7 @@ fn only_pairs_without_a_serial_order_are_accused() {
 
         let (racing, [accused, wrong]) = run("race", seed);
         assert!(accused.len() > 1 && accused.is_subset(&wrong), "{racing}");
+        assert!(racing.measures.iter().any(|it| it.1.contains("; 0 undecided")), "{:?}", racing.measures);
     }
 }
 
