@@ -54,6 +54,18 @@ fn tests_that_always_fail_or_meet_leftovers_are_named_and_set_aside() {
 }
 
 #[test]
+#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
+fn an_excused_failure_is_named_unless_it_is_a_connection_error() {
+    let project = project();
+    project.write("bug", "10");
+    let wrong = test(&project, 0, " --expect recovery", "Store.test_bugs");
+    assert!(wrong.contains("excuses test_bugs [AssertionError at suite.py:"), "{wrong}");
+
+    let unreachable = test(&project, 0, " --expect recovery", "Store.test_ping");
+    assert!(unreachable.contains("then recovered") && !unreachable.contains("excuses"), "{unreachable}");
+}
+
+#[test]
 #[ignore = "soak: twelve sweeps"]
 fn soak_no_new_bug_in_an_accepted_test_is_excused() {
     let project = project();

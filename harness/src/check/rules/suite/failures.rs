@@ -24,6 +24,13 @@ pub struct Failure {
     pub traceback: String,
 }
 
+impl Failure {
+    /// Returns whether the test could not reach the system, or got no answer.
+    pub fn is_of_connection(&self) -> bool {
+        self.kind == CONNECTION_ERROR || is_connection_error(&self.kind)
+    }
+}
+
 /// The patterns of one test runner. The first group of each has the name of a test.
 struct Runner {
     /// A line that reports a failure.
@@ -142,7 +149,7 @@ impl Runner {
 }
 
 /// Returns whether a text reports that a server could not be reached, or has not answered.
-pub fn is_connection_error(text: &str) -> bool {
+fn is_connection_error(text: &str) -> bool {
     const SIGNS: [&str; 16] = [
         "connectionerror",
         "connecterror",

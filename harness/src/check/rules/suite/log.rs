@@ -127,7 +127,7 @@ impl SuiteLog {
 
     /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server unreachable.
     pub fn may_have_leftovers(&self) -> bool {
-        self.lasting().any(|(_, it)| it.kind != CONNECTION_ERROR && !failures::is_connection_error(&it.kind))
+        self.lasting().any(|(_, it)| !it.is_of_connection())
     }
 
     /// Returns how long each pass had run when the fault came under which it failed.
@@ -192,6 +192,20 @@ impl SuiteLog {
         named.collect()
     }
 
+    /// Names the failures that `--expect recovery` excuses although they could be wrong results, as the end of a summary.
+    fn excused(&self) -> String {
+        let failures = self.failed.iter().flat_map(|pass| &pass.failures);
+        let names = BTreeSet::from_iter(
+            failures
+                .filter(|it| !it.is_of_connection() && !self.leftovers.contains(&it.test))
+                .map(|it| format!("{} [{}]", it.test, it.kind)),
+        );
+        let Some(first) = names.first() else { return String::new() };
+
+        let others = if names.len() > 1 { format!(" and {} more", names.len() - 1) } else { String::new() };
+        format!("; --expect recovery excuses {first}{others}, so look for wrong results in {FOLDER}/")
+    }
+
     /// Returns the report of the suite; `None` if no pass has failed.
     pub fn report(&self, check: &Check, history: &History) -> Option<Report> {
         let (last, remarks) = (self.failed.last()?, self.remarks());
@@ -231,7 +245,7 @@ impl SuiteLog {
             true if self.is_still_failing && !last.has_successes => {
                 Report::unknown(&check.name, summary + "; let tests use new ids, or clean up first")
             }
-            true => Report::valid(&check.name, summary),
+            true => Report::valid(&check.name, summary + &self.excused()),
         })
     }
 }
