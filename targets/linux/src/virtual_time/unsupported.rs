@@ -78,6 +78,18 @@ impl World {
         match self.0 {}
     }
 
+    pub fn killed_at_first_start(&self) -> Option<(Host, String)> {
+        match self.0 {}
+    }
+
+    pub fn unknown_functions(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
+    pub fn save_assertions(&self) -> std::io::Result<super::place_data::AssertionTimes> {
+        match self.0 {}
+    }
+
     pub fn elapsed(&self) -> std::time::Duration {
         match self.0 {}
     }
