@@ -50,6 +50,9 @@ pub struct Signs {
     /// For each symptom of a suite, the names that it may have in known findings of version 417a6f0d.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_names: BTreeMap<String, [String; 2]>,
+    /// The failures of the command after `--` that `--expect recovery` has excused, although they could be wrong results.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub excused: BTreeSet<String>,
 }
 
 impl Signs {

@@ -2,6 +2,7 @@
 
 use super::{RunResult, Simulated, Test};
 use crate::check::analyze::Analysis;
+use crate::check::rules::SuiteLog;
 use crate::check::signs::Signs;
 use crate::report::course::Sources;
 use crate::report::sequence::{self, Sequence};
@@ -42,7 +43,9 @@ impl RunResult {
     /// Returns what a sweep records of this run, once its results are written.
     pub(crate) fn signs(&self) -> Signs {
         let drawn = self.analysis.first_anomaly().and_then(|it| Sequence::read(&self.run_directory.path, it));
+        let suite = SuiteLog::read(&self.run_directory.path).filter(|_| self.test.spec.expects_recovery());
         Signs {
+            excused: suite.map(|it| it.excused()).unwrap_or_default(),
             steps: drawn.map(|it| it.steps()).unwrap_or_default(),
             ..Signs::of(&self.analysis.reports, &self.history)
         }

@@ -66,6 +66,27 @@ fn an_excused_failure_is_named_unless_it_is_a_connection_error() {
 }
 
 #[test]
+#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
+fn a_sweep_names_an_excused_failure_and_keeps_its_output() {
+    let project = project();
+    project.write("bug", "10");
+    let sweep = |tests: &str| {
+        project
+            .expect(0, &format!("sweep app.toml --seeds 1 --expect recovery -- {OPTIONS} {SUITE} {tests}"))
+            .out
+    };
+
+    let unreachable = sweep("Store.test_ping");
+    assert!(!unreachable.contains("excuses"), "{unreachable}");
+    assert_eq!(project.shell("find store -name history.jsonl"), "");
+
+    let wrong = sweep("Store.test_bugs");
+    let warning = wrong.lines().find(|it| it.contains("excuses test_bugs [AssertionError")).expect(&wrong);
+    let folder = warning.rsplit(' ').next().unwrap();
+    assert!(project.shell(&format!("cat {folder}/failed-at-*.log")).contains("AssertionError"));
+}
+
+#[test]
 #[ignore = "soak: twelve sweeps"]
 fn soak_no_new_bug_in_an_accepted_test_is_excused() {
     let project = project();

@@ -21,7 +21,7 @@ mod test_commands;
 pub use assertions::held as assertions_held;
 pub use finding::PRINTED;
 pub use look::environment;
-pub use suite::log::{OF_SUITE, SuiteLog, earlier_messages, is_lasting, is_outage};
+pub use suite::log::{FOLDER as SUITE_FOLDER, OF_SUITE, SuiteLog, earlier_messages, is_lasting, is_outage};
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
 use crate::check::extra_input;

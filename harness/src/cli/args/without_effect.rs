@@ -112,6 +112,12 @@ pub fn warn_without_effect(args: &TestArgs) {
             "only containers and hosts get a copy of the program",
         ),
         (
+            !args.steps.is_empty() && args.expect.is_some(),
+            "--expect",
+            "the command of --step",
+            "it runs once, and any failure counts",
+        ),
+        (
             args.operations.is_some() && args.rate != DEFAULT_RATE,
             "--rate",
             "--operations",

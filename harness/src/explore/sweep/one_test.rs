@@ -21,7 +21,7 @@ pub fn preview(spec: &TestSpec, stop: &AtomicBool) -> Option<(Test, Simulated)> 
 }
 
 /// Returns how a test ends, and runs it in another process unless its [`preview`] suffices. Its store is its own, and is deleted
-/// if the verdict is valid. A simulated run leaves no files if `is_known` accepts its anomaly.
+/// if the verdict is valid and no failure was excused. A simulated run leaves no files if `is_known` accepts its anomaly.
 ///
 /// # Errors
 /// If its options are refused, or no process can be started.
@@ -70,7 +70,8 @@ pub fn complete(
     }
 
     let ended = child::execute(spec, stop)?;
-    if ended.verdict != valid.verdict {
+    // Only the output of an excused failure shows whether it was a wrong result.
+    if ended.verdict != valid.verdict || !ended.signs.excused.is_empty() {
         return Ok(ended);
     }
 

@@ -3,6 +3,7 @@
 use super::findings::known;
 use super::findings::{Finding, State, Triage};
 use super::results::{self, TestLine};
+use crate::check::rules::SUITE_FOLDER;
 use crate::check::signs::{HOLD_AT, group_of};
 use crate::explore::Conclusion;
 use crate::report::count::counted;
@@ -16,6 +17,8 @@ use std::path::Path;
 /// How many findings, and how many further symptoms of each, a page has.
 const MAX_FINDINGS: usize = 200;
 const MAX_SYMPTOMS: usize = 8;
+/// How many excused failures of a suite are named.
+const MAX_EXCUSED: usize = 5;
 
 pub struct Report<'r> {
     results: &'r [TestLine],
@@ -63,9 +66,37 @@ impl<'r> Report<'r> {
         invalid.filter(move |line| line.symptoms().any(|it| entry.explains(line, it)))
     }
 
-    /// Returns the reasons to doubt that the known findings excuse only themselves.
+    /// Names the failures that `--expect recovery` has excused. The rarest come first, because any outage causes the frequent ones.
+    fn excused_failures(&self) -> Vec<String> {
+        let mut runs = BTreeMap::<&str, Vec<&TestLine>>::new();
+        for line in self.results {
+            for failure in &line.signs.excused {
+                runs.entry(failure).or_default().push(line);
+            }
+        }
+        let mut failures = Vec::from_iter(runs);
+        failures.sort_by_key(|(_, runs)| runs.len());
+
+        let mut warnings = Vec::new();
+        for (failure, runs) in failures.iter().take(MAX_EXCUSED) {
+            let mut text =
+                format!("--expect recovery excuses {failure} in {}", counted(runs.len(), "run", "runs"));
+            if let Some(run) = runs.iter().filter_map(|line| line.run.as_ref()).min() {
+                let _ = write!(text, "; look for wrong results in {}", run.join(SUITE_FOLDER).display());
+            }
+            warnings.push(text);
+        }
+        if failures.len() > MAX_EXCUSED {
+            let more = counted(failures.len() - MAX_EXCUSED, "more failure", "more failures");
+            warnings.push(format!("--expect recovery excuses {more}; see `excused` in {}", results::FILE));
+        }
+        warnings
+    }
+
+    /// Returns the reasons to doubt that `--expect recovery` and the known findings hide no bug.
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = self.triage.excesses.clone();
+        let mut warnings = self.excused_failures();
+        warnings.extend_from_slice(&self.triage.excesses);
         for (entry, _) in &self.known {
             if let Some(why) = entry.why_too_wide(self.runs_of(entry)) {
                 let remedy = "run once without it, and accept the entries that are proposed then";

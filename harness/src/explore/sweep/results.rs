@@ -403,6 +403,20 @@ mod tests {
     }
 
     #[test]
+    fn the_rarest_excused_failures_are_named_and_the_others_counted() {
+        let results = ["a b c d e rare", "a b c d e", ""].map(|failures| {
+            let mut line = line(1, "valid", "");
+            line.signs.excused = failures.split_whitespace().map(str::to_owned).collect();
+            line
+        });
+        let page = summary(&results);
+        let named = Vec::from_iter(page.lines().filter_map(|it| Some(it.split_once(" excuses ")?.1)));
+        assert_eq!(named[..2], ["rare in 1 run", "a in 2 runs"]);
+        assert_eq!(named[5..], ["1 more failure; see `excused` in results.jsonl"]);
+        assert_eq!(conclusion(&results), Conclusion::Valid);
+    }
+
+    #[test]
     fn an_assertion_must_hold_in_some_run() {
         let with =
             |held| TestLine { assertions: [("sold out".to_owned(), held)].into(), ..line(1, "valid", "") };

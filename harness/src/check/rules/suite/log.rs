@@ -192,14 +192,27 @@ impl SuiteLog {
         named.collect()
     }
 
-    /// Names the failures that `--expect recovery` excuses although they could be wrong results, as the end of a summary.
-    fn excused(&self) -> String {
+    /// Returns the failures that `--expect recovery` excuses although they could be wrong results.
+    pub fn excused(&self) -> BTreeSet<String> {
+        let is_lasting =
+            |own: &Failure| self.lasting().any(|(_, it)| (&it.test, &it.kind) == (&own.test, &own.kind));
+        let name = |it: &Failure| match (it.test == UNNAMED, it.kind.is_empty()) {
+            (true, true) => "a failure without output".to_owned(),
+            (true, false) => format!("the failure {:?}", it.kind),
+            (false, true) => it.test.clone(),
+            (false, false) => format!("{} [{}]", it.test, it.kind),
+        };
+
         let failures = self.failed.iter().flat_map(|pass| &pass.failures);
-        let names = BTreeSet::from_iter(
-            failures
-                .filter(|it| !it.is_of_connection() && !self.leftovers.contains(&it.test))
-                .map(|it| format!("{} [{}]", it.test, it.kind)),
-        );
+        failures
+            .filter(|it| !it.is_of_connection() && !self.leftovers.contains(&it.test) && !is_lasting(it))
+            .map(name)
+            .collect()
+    }
+
+    /// Names an excused failure, as the end of a summary.
+    fn remark_on_excused(&self) -> String {
+        let names = self.excused();
         let Some(first) = names.first() else { return String::new() };
 
         let others = if names.len() > 1 { format!(" and {} more", names.len() - 1) } else { String::new() };
@@ -245,7 +258,7 @@ impl SuiteLog {
             true if self.is_still_failing && !last.has_successes => {
                 Report::unknown(&check.name, summary + "; let tests use new ids, or clean up first")
             }
-            true => Report::valid(&check.name, summary + &self.excused()),
+            true => Report::valid(&check.name, summary + &self.remark_on_excused()),
         })
     }
 }
