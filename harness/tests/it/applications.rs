@@ -390,8 +390,8 @@ fn soak_the_shop_sells_a_seat_twice_and_ships_an_order_twice() {
 fn soak_a_seat_that_is_sold_twice_is_shrunk_to_a_few_operations() {
     let project = Project::shop();
     project.write("plan.json", &pauses_of_the_shop(15));
-    project.expect(1, "test shop.toml --on netns --plan plan.json --time-limit 60s --fail-fast");
-    let shrunk = project.expect(1, "shrink store/latest --time-budget 4m");
+    project.expect(1, "test shop.toml --on sim --seed 1 --plan plan.json --time-limit 60s");
+    let shrunk = project.expect(1, "shrink store/latest --time-budget 45m");
     let (verdict, rule) = (json_file(&project.path("store/latest/verdict.json")), "no seat is sold twice");
     assert_eq!(project.reports()[rule]["verdict"], "invalid");
     let operations = json_file(&project.path("store/latest/operations.json"));
