@@ -5,7 +5,7 @@
 //! other definitions are files of these commits. The remaining samples are the examples of their manuals and tests; in `plan.json`
 //! of 4db06a49 and in the last two lines of `events.jsonl`, such examples have been given times. The program of 969d79cd has written
 //! the run `kv`. The corpus, the sweep and the known findings of 417a6f0d come from 0.2.0, without the fields that this version has added.
-//! It has also written all of its own samples.
+//! It has also written its own samples, but `stack.toml` is shortened and has got `services` afterwards.
 
 use crate::test_program::{data_of_page, run};
 use history::{AwaitedEvent, Event, FaultKind, NodeId, TimedEvent};
@@ -53,6 +53,8 @@ fn definitions_are_read() {
     let etcd = definition("4db06a49/etcd-admin.toml").application();
     assert_eq!(Vec::from_iter(etcd.own.faults().into_keys()), ["compact", "defrag", "restore", "roll"]);
     assert_eq!(etcd.own.triggers(), ["compacting"]);
+
+    assert_eq!(definition("0.2.0/stack.toml").application().services, ["api"]);
 }
 
 #[test]
