@@ -43,8 +43,11 @@ pub fn try_twice(
         store: store.path().to_owned(),
         ..TestSpec::new(name)
     };
-    // A workload for any API needs a whole test to make enough comparisons.
-    if api::of_test(&spec, system).is_none() {
+    // A workload for any API needs a whole test to make enough comparisons. It gets one client, because a race is no mistake in
+    // the definition, and users are told to ignore the fields that differ here.
+    if api::of_test(&spec, system).is_some() {
+        spec.concurrency = Some("1".to_owned());
+    } else {
         (spec.time_limit, spec.rate) = (TIME, RATE);
     }
     let mut warnings = Warnings::default();

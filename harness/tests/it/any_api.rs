@@ -98,6 +98,15 @@ fn soak_a_sound_service_has_no_alarm() {
 }
 
 #[test]
+#[ignore = "soak: runs three whole tests"]
+fn soak_doctor_does_not_take_a_race_for_a_mistake_in_the_definition() {
+    let project = board();
+    project.write("board.toml", &project.read("board.toml").replace("\"none\"", "\"unwatch\""));
+    assert!(project.expect(1, "test board.toml --on sim --seed 1 --nemesis none").out.contains("race of"));
+    project.expect(0, "doctor board.toml --on sim");
+}
+
+#[test]
 #[ignore = "soak: runs a test for each bug"]
 fn soak_each_planted_bug_is_found() {
     let project = board();
