@@ -7,7 +7,7 @@ mod table;
 
 pub(super) use table::number;
 
-use super::scenario::RANDOM;
+use super::scenario::{NO_FAULT, RANDOM};
 use super::{Comparison, DATA};
 use crate::store::files;
 use cluster::HarnessError;
@@ -33,10 +33,17 @@ pub fn text(comparison: &Comparison) -> String {
         let cells = named
             .iter()
             .map(|row| (row.name.clone(), row.cells.iter().map(|cell| Summary::of(cell).line()).collect()));
-        let costs = matrix::costs(comparison)
-            .into_iter()
-            .map(|cost| (cost.name, cost.cells.into_iter().map(|it| it.text).collect()));
-        parts.push(table::text([heads("Failure scenario")].into_iter().chain(cells).chain(costs).collect()));
+        parts.push(table::text([heads("Failure scenario")].into_iter().chain(cells).collect()));
+
+        let costs = matrix::costs(comparison);
+        if !costs.is_empty() {
+            let when =
+                if comparison.row(NO_FAULT).is_some() { "without faults" } else { "in the random mix" };
+            let head = heads(&format!("Cost {when}: median (range)"));
+            let rows =
+                costs.into_iter().map(|cost| (cost.name, cost.cells.into_iter().map(|it| it.text).collect()));
+            parts.push(table::text([head].into_iter().chain(rows).collect()));
+        }
         notes.push(matrix::legend(comparison));
     }
 
