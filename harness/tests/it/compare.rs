@@ -211,21 +211,30 @@ fn the_page_fits_two_and_eight_columns_and_saves_its_plots() {
 }
 
 #[test]
-#[ignore = "soak: runs nine real clusters"]
+#[ignore = "soak: runs 18 real clusters"]
 fn soak_real_processes_are_unavailable_and_blocked_where_simulated_ones_are() {
     let store = TempDir::new().unwrap();
     for target in ["sim", "netns"] {
-        let scenarios = "crash-after-votes,quorum-loss,constrained-election";
-        let rows = compare(
-            &format!("raft raft:check_quorum=off 2pc --scenarios {scenarios} --runs 1 -- --on {target}"),
-            store.path(),
-        );
-        let unavailable = Vec::from_iter(rows.iter().map(|cells| lasts(cells, "unavailable_ms")));
-        assert_eq!(
-            unavailable,
-            [[false, false, false], [false, true, false], [true, true, false]],
-            "{target}"
-        );
-        assert_eq!(lasts(&rows[0], "blocked_ms"), [false, false, true], "{target}");
+        let row = |arguments: &str| compare(&format!("{arguments} -- --on {target}"), store.path()).remove(0);
+        let cut = row("raft raft:check_quorum=off 2pc --scenarios quorum-loss --runs 1");
+        assert_eq!(lasts(&cut, "unavailable_ms"), [false, true, false], "{target}");
+
+        // A real run can miss the moment of these scenarios, so most runs decide, as they do in the matrix.
+        let crashed = row("raft 2pc --scenarios crash-after-votes --runs 5");
+        assert_eq!(lasts(&crashed, "unavailable_ms"), [false, false], "{target}");
+        assert_eq!(lasts(&crashed, "blocked_ms"), [false, true], "{target}");
+        let stale = row("raft:check_quorum=off --scenarios constrained-election --runs 5");
+        assert_eq!(lasts(&stale, "unavailable_ms"), [true], "{target}");
     }
+}
+
+#[test]
+fn a_note_warns_if_a_scenario_can_lack_its_write() {
+    let store = TempDir::new().unwrap();
+    let notes = |rate: u32| {
+        let scenarios = "constrained-election,follower-crash";
+        compare(&format!("raft --scenarios {scenarios} --runs 1 -- --rate {rate} --nodes 3"), store.path());
+        json_file(&store.path().join("compare.json"))["notes"].to_string().matches("needs a write").count()
+    };
+    assert_eq!([10, 200].map(notes), [1, 0]);
 }

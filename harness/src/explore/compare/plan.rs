@@ -16,6 +16,8 @@ use std::path::PathBuf;
 
 /// The most clients that a scenario gets by default.
 const MAX_CLIENTS: f64 = 500.0;
+/// The operations per second from which each of five nodes can be expected to get a write within a fifth of a second.
+const STEADY_RATE: f64 = 200.0;
 
 /// What to compare.
 #[derive(Debug, Clone)]
@@ -260,6 +262,16 @@ fn notes(request: &CompareOptions, columns: &[PreparedColumn], scenarios: &[Scen
     }
     if columns.iter().any(|it| it.file.system == "paxos-commit") {
         notes.push("This Paxos Commit sends each vote to all acceptors and bundles none, so it costs more than the published minimum.".to_owned());
+    }
+
+    let may_lack_writes = columns.iter().any(|it| {
+        !it.spec.on.properties().replays_exactly || (it.file.rate > 0.0 && it.file.rate < STEADY_RATE)
+    });
+    for scenario in scenarios.iter().filter(|it| may_lack_writes && it.needs_timely_write()) {
+        notes.push(format!(
+            "{} needs a write just before its fault. At a low --rate or on a busy machine, a run can lack that write and look too good.",
+            scenario.name
+        ));
     }
 
     if scenarios.iter().any(|it| it.name != RANDOM) {

@@ -98,6 +98,12 @@ pub fn select(words: &[String]) -> Result<Vec<Scenario>, HarnessError> {
 }
 
 impl Scenario {
+    /// Returns whether its failure happens only if the leader handles a write during a short partition. That partition must end
+    /// before any node begins an election.
+    pub fn needs_timely_write(&self) -> bool {
+        [CRASH_AFTER_VOTES, "constrained-election"].contains(&self.name.as_str())
+    }
+
     /// Takes the title from the first line of comments, and the description from the following ones.
     fn of_plan(name: &str, plan: &str) -> Scenario {
         let mut comments = plan
