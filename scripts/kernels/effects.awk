@@ -52,9 +52,11 @@ function finish(now) {
 }
 /"inject":/ && !/"repair":/ && !/"start":/ && open == "" && kind() != "" {
     faults++; open = kind(); begin = now; last = now; outage = 0
+    newest[open] = faults; result[faults] = "missing"
 }
-/"injected":/ && !/"repair":/ && kind() != "" && kind() == open {
-    result[faults] = /was skipped/ ? "partly" : /"installed":/ ? "installed" : /"doubtful":/ ? "doubtful" : "skipped"
+# On a slow machine, the result of a fault can follow the request for its repair.
+/"injected":/ && !/"repair":/ && (kind() in newest) {
+    result[newest[kind()]] = /was skipped/ ? "partly" : /"installed":/ ? "installed" : /"doubtful":/ ? "doubtful" : "skipped"
 }
 END {
     # The first calls wait for the start of the cluster, and those of the last second may be delayed by the fault.
