@@ -54,7 +54,7 @@ function finish(now) {
     faults++; open = kind(); begin = now; last = now; outage = 0
     newest[open] = faults; result[faults] = "missing"
 }
-# On a slow machine, the result of a fault can follow the request for its repair.
+# The result of a fault waits for evidence, so it can follow the request for its repair.
 /"injected":/ && !/"repair":/ && (kind() in newest) {
     result[newest[kind()]] = /was skipped/ ? "partly" : /"installed":/ ? "installed" : /"doubtful":/ ? "doubtful" : "skipped"
 }
