@@ -2,7 +2,7 @@
 //!
 //! A new call takes a row, a handler, and a program in `tests/programs` that compares it with the kernel.
 
-use super::calls::files::{changes, listings, mappings, names, opening, status, syncs};
+use super::calls::files::{attributes, changes, listings, mappings, names, opening, status, syncs};
 use super::calls::sockets::{self, batches, options};
 use super::calls::users::{EFFECTIVE, GROUP, REAL, USER};
 use super::calls::{
@@ -45,7 +45,8 @@ pub struct Row {
     needs_disks: bool,
     /// Whether it is handled only in containers.
     pub needs_users: bool,
-    /// Whether its stops depend on later faults. They must not count then, or a late fault would change the whole run.
+    /// Whether its stops leave the order and the time of threads as they are. That is needed if the stops
+    /// depend on later faults, or a late fault would change the whole run.
     pub is_traceless: bool,
     /// What it affects, which decides whether the result of a setup can be cached. Reads and writes of descriptors count when those
     /// are opened.
@@ -130,9 +131,6 @@ const SIGNALS: Row =
 const OBJECT: Row =
     Row::new(Policy::Kernel("It makes or removes something within the sandbox, and never waits."));
 const LOOKUP: Row = Row::new(Policy::Kernel("Its result depends only on the files, and it changes none."));
-const ATTRIBUTE: Row =
-    Row::new(Policy::Kernel("It sets an attribute of a file, which no power cut takes back."))
-        .affects(&[Other]);
 const MOUNT: Row = Row::new(Policy::Kernel(
     "It changes the mounts of the sandbox, if the program may. No power cut affects a new file system.",
 ))
@@ -247,11 +245,11 @@ pub static ROWS: [Row; 512] = rows! {
     87 unlink: handled!(names::unlink).affects(&[Named(0, Change)]),
     88 symlink: handled!(names::symlink).affects(&[Named(1, Create)]),
     89 readlink: LOOKUP.affects(&[Named(0, Read)]),
-    90 chmod: ATTRIBUTE.affects(&[Named(0, Change)]),
-    91 fchmod: ATTRIBUTE.affects(&[Descriptor(Change)]),
-    92 chown: handled!(users::chown).in_containers().affects(&[Named(0, Change)]),
-    93 fchown: handled!(users::chown).in_containers().affects(&[Descriptor(Change)]),
-    94 lchown: handled!(users::chown).in_containers().affects(&[Named(0, Change)]),
+    90 chmod: handled!(attributes::by_path).traceless().affects(&[Named(0, Change)]),
+    91 fchmod: handled!(attributes::by_descriptor).traceless().affects(&[Descriptor(Change)]),
+    92 chown: handled!(attributes::chown).traceless().affects(&[Named(0, Change)]),
+    93 fchown: handled!(attributes::fchown).traceless().affects(&[Descriptor(Change)]),
+    94 lchown: handled!(attributes::lchown).traceless().affects(&[Named(0, Change)]),
     95 umask: PROCESS,
     96 gettimeofday: handled!(time::gettimeofday).quiet(),
     97 getrlimit: PROCESS,
@@ -289,7 +287,7 @@ pub static ROWS: [Row; 512] = rows! {
     129 rt_sigqueueinfo: handled!(signals::send),
     130 rt_sigsuspend: handled!(signals::rt_sigsuspend),
     131 sigaltstack: SIGNALS,
-    132 utime: handled!(status::utime).affects(&[Named(0, Change)]),
+    132 utime: handled!(attributes::utime).affects(&[Named(0, Change)]),
     133 mknod: handled!(names::mknod).affects(&[Named(0, Create)]),
     134 uselib: NONE,
     135 personality: PROCESS,
@@ -345,18 +343,18 @@ pub static ROWS: [Row; 512] = rows! {
     185 security: handled!(places::report).traceless(),
     186 gettid: PROCESS,
     187 readahead: LOOKUP,
-    188 setxattr: ATTRIBUTE,
-    189 lsetxattr: ATTRIBUTE,
-    190 fsetxattr: ATTRIBUTE,
+    188 setxattr: handled!(attributes::by_path).traceless().affects(&[Other]),
+    189 lsetxattr: handled!(attributes::of_link).traceless().affects(&[Other]),
+    190 fsetxattr: handled!(attributes::by_descriptor).traceless().affects(&[Other]),
     191 getxattr: LOOKUP.affects(&[Named(0, Read)]),
     192 lgetxattr: LOOKUP.affects(&[Named(0, Read)]),
     193 fgetxattr: LOOKUP,
     194 listxattr: LOOKUP.affects(&[Named(0, Read)]),
     195 llistxattr: LOOKUP.affects(&[Named(0, Read)]),
     196 flistxattr: LOOKUP,
-    197 removexattr: ATTRIBUTE.affects(&[Named(0, Change)]),
-    198 lremovexattr: ATTRIBUTE.affects(&[Named(0, Change)]),
-    199 fremovexattr: ATTRIBUTE.affects(&[Descriptor(Change)]),
+    197 removexattr: handled!(attributes::by_path).traceless().affects(&[Named(0, Change)]),
+    198 lremovexattr: handled!(attributes::of_link).traceless().affects(&[Named(0, Change)]),
+    199 fremovexattr: handled!(attributes::by_descriptor).traceless().affects(&[Descriptor(Change)]),
     200 tkill: handled!(signals::send_to_any),
     201 time: handled!(time::time).quiet(),
     202 futex: handled!(futexes::futex).visible().quiet(),
@@ -392,7 +390,7 @@ pub static ROWS: [Row; 512] = rows! {
     232 epoll_wait: handled!(polling::epoll_wait).quiet().only(WAITS),
     233 epoll_ctl: handled!(polling::epoll_ctl).only(WithValues(1, &[libc::EPOLL_CTL_ADD, libc::EPOLL_CTL_MOD])),
     234 tgkill: handled!(signals::send),
-    235 utimes: handled!(status::utime).affects(&[Named(0, Change)]),
+    235 utimes: handled!(attributes::utime).affects(&[Named(0, Change)]),
     236 vserver: NONE,
     237 mbind: MEMORY,
     238 set_mempolicy: MEMORY,
@@ -417,15 +415,15 @@ pub static ROWS: [Row; 512] = rows! {
     257 openat: handled!(opening::openat).affects(&[At(0, Open(2))]),
     258 mkdirat: handled!(names::create).affects(&[At(0, Create)]),
     259 mknodat: handled!(names::mknodat).affects(&[At(0, Create)]),
-    260 fchownat: handled!(users::fchownat).in_containers().affects(&[At(0, Change)]),
-    261 futimesat: handled!(status::utimensat).affects(&[At(0, Change)]),
+    260 fchownat: handled!(attributes::fchownat).traceless().affects(&[At(0, Change)]),
+    261 futimesat: handled!(attributes::futimesat).affects(&[At(0, Change)]),
     262 newfstatat: handled!(status::newfstatat).affects(&[At(0, Read)]),
     263 unlinkat: handled!(names::unlinkat).affects(&[At(0, Change)]),
     264 renameat: handled!(names::renameat).visible().affects(&[At(0, Change), At(2, Change)]),
     265 linkat: handled!(names::linkat).affects(&[At(0, Change), At(2, Change)]),
     266 symlinkat: handled!(names::symlinkat).affects(&[At(1, Create)]),
     267 readlinkat: LOOKUP.affects(&[At(0, Read)]),
-    268 fchmodat: ATTRIBUTE.affects(&[At(0, Change)]),
+    268 fchmodat: handled!(attributes::fchmodat).traceless().affects(&[At(0, Change)]),
     269 faccessat: LOOKUP.affects(&[At(0, Read)]),
     270 pselect6: handled!(polling::pselect6),
     271 ppoll: handled!(polling::ppoll),
@@ -437,7 +435,7 @@ pub static ROWS: [Row; 512] = rows! {
     277 sync_file_range: handled!(syncs::sync_file_range),
     278 vmsplice: handled!(splices::vmsplice),
     279 move_pages: MEMORY,
-    280 utimensat: handled!(status::utimensat).affects(&[At(0, Change)]),
+    280 utimensat: handled!(attributes::utimensat).affects(&[At(0, Change)]),
     281 epoll_pwait: handled!(polling::epoll_pwait).quiet().only(WAITS),
     282 signalfd: handled!(signal_files::signalfd),
     283 timerfd_create: handled!(timers::timerfd_create),
@@ -520,7 +518,7 @@ pub static ROWS: [Row; 512] = rows! {
     449 futex_waitv: ABSENT,
     450 set_mempolicy_home_node: MEMORY,
     451 cachestat: ABSENT,
-    452 fchmodat2: ATTRIBUTE.affects(&[At(0, Change)]),
+    452 fchmodat2: handled!(attributes::fchmodat2).traceless().affects(&[At(0, Change)]),
     453 map_shadow_stack: MEMORY,
     454 futex_wake: ABSENT,
     455 futex_wait: ABSENT,
@@ -531,11 +529,11 @@ pub static ROWS: [Row; 512] = rows! {
     460 lsm_set_self_attr: UNDECIDED,
     461 lsm_list_modules: UNDECIDED,
     462 mseal: MEMORY,
-    463 setxattrat: ATTRIBUTE,
+    463 setxattrat: handled!(attributes::at).traceless().affects(&[Other]),
     464 getxattrat: LOOKUP.affects(&[At(0, Read)]),
     465 listxattrat: LOOKUP.affects(&[At(0, Read)]),
-    466 removexattrat: ATTRIBUTE.affects(&[At(0, Change)]),
+    466 removexattrat: handled!(attributes::at).traceless().affects(&[At(0, Change)]),
     467 open_tree_attr: MOUNT,
     468 file_getattr: LOOKUP.affects(&[At(0, Read)]),
-    469 file_setattr: ATTRIBUTE,
+    469 file_setattr: handled!(attributes::file_setattr).traceless().affects(&[Other]),
 };

@@ -38,6 +38,9 @@ NUMBERS = {
     "clock_adjtime": 305, "syncfs": 306, "sendmmsg": 307, "getcpu": 309, "renameat2": 316, "getrandom": 318, "execveat": 322,
     "copy_file_range": 326, "preadv2": 327, "pwritev2": 328, "statx": 332, "io_pgetevents": 333, "pidfd_send_signal": 424,
     "close_range": 436, "openat2": 437, "epoll_pwait2": 441,
+    "chmod": 90, "fchmod": 91, "chown": 92, "fchown": 93, "lchown": 94, "setxattr": 188, "lsetxattr": 189, "fsetxattr": 190,
+    "removexattr": 197, "lremovexattr": 198, "fremovexattr": 199, "fchownat": 260, "fchmodat": 268, "fchmodat2": 452,
+    "setxattrat": 463, "removexattrat": 466, "file_setattr": 469,
 }
 # fmt: on
 

@@ -53,6 +53,16 @@ impl Machine {
         (thread.is_ready, thread.held_until) = (true, (time > 0).then(|| scheduler.after(time)));
     }
 
+    /// Records that the program has ended, so that the layers of its container are no longer mounted.
+    pub fn unmount_layers(&self) {
+        let appearances = &mut self.shared.borrow_mut().files.appearances;
+        for (device, is_layer) in &self.layers {
+            if *is_layer {
+                appearances.unmount_layer(self.host, *device);
+            }
+        }
+    }
+
     pub fn new(host: Host, profile: Profile, shared: &Rc<RefCell<Shared>>) -> Machine {
         Machine {
             host,

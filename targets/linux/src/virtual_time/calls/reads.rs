@@ -100,6 +100,9 @@ fn read_any(call: &mut Call<'_>, transfer: &Transfer) -> Outcome {
 
 /// Counts a read of a file for its disk, which may refuse it.
 pub(super) fn count_read(call: &mut Call<'_>, file: &Descriptor) -> Result<(), i32> {
+    if file.kind == Kind::File {
+        call.note_access(file);
+    }
     let Some(disk) = call.shared.files.own_disk(call.machine.host, file.id) else { return Ok(()) };
     disk.counters.reads += 1;
     disk.counters.errors += u64::from(disk.faults.fail_reads);

@@ -79,15 +79,6 @@ pub fn prctl(call: &mut Call<'_>, option: i32, value: u64) -> Outcome {
     Ok(Step::Execute)
 }
 
-/// Also handles `fchown` and `lchown`. The kernel only looks for the file.
-pub fn chown(call: &mut Call<'_>, file: u64) -> Outcome {
-    call.execute_with(&[file, UNCHANGED.into(), UNCHANGED.into()]).map(|_| Step::Return(0))
-}
-
-pub fn fchownat(call: &mut Call<'_>, directory: u64, path: u64) -> Outcome {
-    call.execute_with(&[directory, path, UNCHANGED.into(), UNCHANGED.into()]).map(|_| Step::Return(0))
-}
-
 /// Completes `SO_PEERCRED` of a Unix socket, by which databases admit local users.
 pub(super) fn of_peer(call: &mut Call<'_>, address: u64, length: u64) -> Outcome {
     call.execute()?;

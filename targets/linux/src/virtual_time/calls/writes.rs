@@ -92,6 +92,12 @@ fn write_any(call: &mut Call<'_>, transfer: &Transfer, offset: Option<u64>, opti
             write_stream(call, transfer)
         }
         Kind::Device if file.file.is_terminal() => terminals::write(call, transfer),
+        // Only a named pipe has times.
+        Kind::Pipe if call.machine.has_named_pipes && call.shared.files.appearances.has_times(file.id) => {
+            let now = call.file_time();
+            call.shared.files.appearances.modify(file.id, now);
+            write_stream(call, transfer)
+        }
         Kind::Device | Kind::Pipe | Kind::Other => write_stream(call, transfer),
     }
 }

@@ -1,11 +1,15 @@
 //! What programs see of files in place of what differs between runs: their times, their numbers, and the order of their names.
 
 use crate::clock::read_host;
-use crate::disk::internal::FileId;
+use crate::disk::internal::{Change, FileId, id_of};
+use crate::virtual_time::requests::Host;
 use std::collections::BTreeMap;
 
 /// Lower inode numbers have special meanings on some file systems.
 const FIRST_INODE: u64 = 100;
+const SECOND: i64 = 1_000_000_000;
+/// The age from which on a read renews the time of the last access, as with the mount option `relatime`.
+const OLD_ACCESS: i64 = 24 * 3600 * SECOND;
 
 #[derive(Debug)]
 pub struct Appearances {
@@ -15,22 +19,59 @@ pub struct Appearances {
     /// The real time of day at the beginning, in nanoseconds. Files with later times have got them in this run.
     begun: i64,
     /// The virtual time of day of directories and the like that no program has changed.
-    first_time: Option<u64>,
+    first_time: Option<i64>,
+    /// The times of the files in the layers of containers that have ended, by their real inode numbers. The
+    /// next start mounts the layers anew, which gives these files another device.
+    of_layers: BTreeMap<(Host, u64), Times>,
     secret: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Appearance {
     inode: Option<u64>,
-    /// When it was last changed, as a virtual time of day.
-    changed: Option<u64>,
+    times: Times,
+}
+
+/// One of the times of a file (inode(7)).
+#[derive(Debug, Clone, Copy)]
+pub enum Stamp {
+    Accessed,
+    Born,
+    /// The last change of the contents or of an attribute.
+    Changed,
+    /// The last change of the contents.
+    Modified,
+}
+
+/// The known times of a file, by [`Stamp`], as virtual times of day in nanoseconds.
+type Times = [Option<i64>; 4];
+
+/// A file whose status a program reads.
+#[derive(Debug, Clone, Copy)]
+pub struct Sighting {
+    pub file: FileId,
+    pub is_regular: bool,
+    /// The machine of the program, and its time of day.
+    pub host: Host,
+    pub now: i64,
+}
+
+/// Returns the time of a file as one number.
+pub fn nanoseconds(seconds: i64, nanos: i64) -> i64 {
+    seconds.saturating_mul(SECOND).saturating_add(nanos)
 }
 
 impl Appearances {
     pub fn new(secret: u64) -> Appearances {
-        // The kernel gives files the time of this clock.
-        let begun = read_host(libc::CLOCK_REALTIME_COARSE);
-        Appearances { files: BTreeMap::new(), devices: BTreeMap::new(), begun, first_time: None, secret }
+        Appearances {
+            files: BTreeMap::new(),
+            devices: BTreeMap::new(),
+            // The kernel gives files the time of this clock.
+            begun: read_host(libc::CLOCK_REALTIME_COARSE),
+            first_time: None,
+            of_layers: BTreeMap::new(),
+            secret,
+        }
     }
 
     /// Returns a hash that depends on the seed, and is the same with each compiler.
@@ -52,22 +93,93 @@ impl Appearances {
         (*device, *inode)
     }
 
-    /// Returns the time that a file shows in place of a real one; `None` if that is older than the run, or was set by a program.
-    pub fn time(&mut self, file: FileId, real: i64, is_regular: bool, now: u64) -> Option<u64> {
-        let first = *self.first_time.get_or_insert(now);
-        let is_of_run = real >= self.begun && real <= read_host(libc::CLOCK_REALTIME) + 1_000_000_000;
-        is_of_run.then(|| {
-            *self.files.entry(file).or_default().changed.get_or_insert(if is_regular { now } else { first })
-        })
+    /// Returns the time that a file shows in place of a real one; `None` if the real one is older than the
+    /// run, or was set by a program.
+    pub fn time(&mut self, seen: Sighting, stamp: Stamp, real: i64) -> Option<i64> {
+        let first = *self.first_time.get_or_insert(seen.now);
+        if real < self.begun || real > read_host(libc::CLOCK_REALTIME) + SECOND {
+            return None;
+        }
+
+        let times = &mut self.files.entry(seen.file).or_default().times;
+        if times[stamp as usize].is_none() {
+            let earlier = self.of_layers.get(&(seen.host, seen.file.1));
+            times[stamp as usize] = match earlier {
+                Some(earlier) if seen.is_regular => earlier[stamp as usize],
+                _ => None,
+            };
+        }
+
+        // No traced call has set this time. It must not be later than a change that was recorded.
+        let first_sight = if seen.is_regular { seen.now } else { first };
+        let guess = times[Stamp::Changed as usize].map_or(first_sight, |changed| changed.min(first_sight));
+        Some(*times[stamp as usize].get_or_insert(guess))
     }
 
-    pub fn touch(&mut self, file: FileId, now: u64) {
-        self.files.entry(file).or_default().changed = Some(now);
+    pub fn set_time(&mut self, file: FileId, stamp: Stamp, time: i64) {
+        self.files.entry(file).or_default().times[stamp as usize] = Some(time);
+    }
+
+    /// Records a change of the contents of a file, or of the names in a directory.
+    pub fn modify(&mut self, file: FileId, now: i64) {
+        self.set_time(file, Stamp::Modified, now);
+        self.set_time(file, Stamp::Changed, now);
+    }
+
+    /// Returns whether a read renews the time of the last access: the first one after each change does.
+    pub fn is_access_due(&self, file: FileId, now: i64) -> bool {
+        let times = self.of(file).times;
+        let Some(accessed) = times[Stamp::Accessed as usize] else { return false };
+        let last_change = times[Stamp::Modified as usize].max(times[Stamp::Changed as usize]);
+        Some(accessed) <= last_change || now.saturating_sub(accessed) >= OLD_ACCESS
+    }
+
+    /// Returns whether a time of a file is recorded.
+    pub fn has_times(&self, file: FileId) -> bool {
+        self.of(file).times.iter().any(Option::is_some)
     }
 
     /// Records a new file. Whether it has the real number of an earlier one is chance.
-    pub fn create(&mut self, file: FileId, now: u64) {
-        self.files.insert(file, Appearance { inode: None, changed: Some(now) });
+    pub fn create(&mut self, file: FileId, now: i64) {
+        self.files.insert(file, Appearance { inode: None, times: [Some(now); 4] });
+    }
+
+    /// Records the times that a change gives to the files that existed before it.
+    pub fn record(&mut self, change: &Change, now: i64) {
+        let renamed = match change {
+            Change::Write { range, .. } if range.is_empty() => return,
+            Change::Write { .. } | Change::Resize { .. } | Change::Allocate { .. } | Change::Create(_) => {
+                [None, None]
+            }
+            Change::Link { file, .. } => [Some(id_of(file)), None],
+            Change::Remove(place) => [place.before.as_ref().map(id_of), None],
+            Change::Rename { from, to, .. } => {
+                let source = from.before.as_ref().map(id_of);
+                let target = to.before.as_ref().map(id_of);
+                // Between two names of one file, rename(2) does nothing.
+                if source == target {
+                    return;
+                }
+                [source, target]
+            }
+        };
+
+        for file in change.subjects() {
+            self.modify(file, now);
+        }
+        for file in renamed.into_iter().flatten() {
+            self.set_time(file, Stamp::Changed, now);
+        }
+    }
+
+    /// Keeps the times of the files in a layer of a container for its next start.
+    pub fn unmount_layer(&mut self, host: Host, device: u64) {
+        for (file, appearance) in self.files.range_mut((device, 0)..=(device, u64::MAX)) {
+            let kept = self.of_layers.entry((host, file.1)).or_default();
+            for (kept, time) in kept.iter_mut().zip(std::mem::take(&mut appearance.times)) {
+                *kept = time.or(*kept);
+            }
+        }
     }
 
     pub fn of(&self, file: FileId) -> Appearance {

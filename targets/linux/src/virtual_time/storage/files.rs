@@ -152,10 +152,20 @@ impl Files {
         self.own_disk(host, change.subjects()[0])?.refusal(change)
     }
 
+    /// Records the times of a new socket or device, and of its directory. No disk has such a file.
+    pub fn record_special(&mut self, path: &Path, time_of_day: i64) {
+        if let Ok(file) = path.symlink_metadata() {
+            self.appearances.create(id_of(&file), time_of_day);
+        }
+        if let Some(Ok(directory)) = path.parent().map(Path::metadata) {
+            self.appearances.modify(id_of(&directory), time_of_day);
+        }
+    }
+
     /// Records a change that the kernel has made at this true time, and this time of day of its machine.
-    pub fn record(&mut self, change: &Change, now: u64, time_of_day: u64) -> io::Result<()> {
+    pub fn record(&mut self, change: &Change, now: u64, time_of_day: i64) -> io::Result<()> {
         let subjects = change.subjects();
-        subjects.iter().for_each(|file| self.appearances.touch(*file, time_of_day));
+        self.appearances.record(change, time_of_day);
         if let Change::Create(place) = change {
             let file = id_of(&std::fs::symlink_metadata(&place.path)?);
             self.appearances.create(file, time_of_day);

@@ -5,5 +5,6 @@ mod assertions;
 mod crash_points;
 mod files;
 
+pub use appearances::{Sighting, Stamp, nanoseconds};
 pub use crash_points::{CrashPoints, matches_pattern};
 pub use files::Files;

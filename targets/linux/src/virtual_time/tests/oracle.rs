@@ -73,7 +73,8 @@ fn compare(file: &str, argument: &str, at_least: usize) -> BTreeSet<&'static str
 #[test]
 #[ignore = "real: needs Python, ptrace and namespaces"]
 fn each_handled_call_behaves_as_that_of_the_kernel() {
-    let files = ["sockets.py", "files.py", "times.py", "signals.py", "waiting.py", "processes.py"];
+    let files =
+        ["sockets.py", "files.py", "file_times.py", "times.py", "signals.py", "waiting.py", "processes.py"];
     let reached = std::thread::scope(|scope| {
         let tests = files.map(|file| scope.spawn(|| compare(file, "", 20)));
         BTreeSet::from_iter(tests.into_iter().flat_map(|test| test.join().unwrap()))

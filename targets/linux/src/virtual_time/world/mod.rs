@@ -432,9 +432,9 @@ impl World {
     /// Kills what is left of the program of a machine, which has ended with this status of wait(2).
     fn end_program(&mut self, host: Host, status: i32) {
         let state = self.wake(host);
-        if state.sandbox.take().is_none() {
-            return;
-        }
+        let Some(sandbox) = state.sandbox.take() else { return };
+        sandbox.machine.unmount_layers();
+        drop(sandbox);
         (state.exit, state.log) = (Some(status), None);
 
         let waiter = state.waiter.take();

@@ -169,7 +169,7 @@ impl World {
         made.files.unpack(&root)?;
         for entry in &made.files.entries {
             let file = id_of(&below(&root, &entry.path).symlink_metadata()?);
-            files.appearances.create(file, self.layout.epoch + self.now);
+            files.appearances.create(file, (self.layout.epoch + self.now) as i64);
         }
         files.disks.get_mut(&pending.host).map_or(Ok(()), |disk| disk.adopt_all())?;
         state.log.iter_mut().try_for_each(|log| log.write_all(&made.output))?;

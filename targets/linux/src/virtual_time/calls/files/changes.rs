@@ -7,6 +7,7 @@ use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
 use crate::virtual_time::containers::LAYER;
 use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Waiting;
+use crate::virtual_time::storage::Stamp;
 use history::internal::Access;
 use std::fs::{self, Metadata};
 use std::io::{self, Seek};
@@ -23,6 +24,20 @@ pub(in super::super) struct FileWrite<'f> {
 }
 
 impl Call<'_> {
+    /// Returns the time that a file gets now.
+    pub(in super::super) fn file_time(&self) -> i64 {
+        self.scheduler.time_of_day() as i64
+    }
+
+    /// Records that a file or directory is read.
+    pub(in super::super) fn note_access(&mut self, file: &Descriptor) {
+        let now = self.file_time();
+        let appearances = &mut self.shared.files.appearances;
+        if appearances.is_access_due(file.id, now) && file.flags() & libc::O_NOATIME == 0 {
+            appearances.set_time(file.id, Stamp::Accessed, now);
+        }
+    }
+
     /// Makes a change by `execute` unless the disk refuses it, and returns the result of that.
     fn change(
         &mut self,
@@ -39,7 +54,7 @@ impl Call<'_> {
         }
 
         let recorded =
-            self.shared.files.record(&change, self.shared.network.now, self.scheduler.time_of_day());
+            self.shared.files.record(&change, self.shared.network.now, self.file_time());
         recorded.map(|()| result).map_err(|error| self.give_up("simulate its disk", &error))
     }
 
@@ -61,8 +76,9 @@ impl Call<'_> {
                     .contains(&format!(" - overlay {LAYER} ")),
             )
         };
-        let has_disk = self.machine.profile.has_users && self.shared.files.disks.contains_key(&host);
-        if !has_disk || !*self.machine.layers.entry(file.id.0).or_insert_with(|| is_layer() == Some(true)) {
+        let is_in_layer = self.machine.profile.has_users
+            && *self.machine.layers.entry(file.id.0).or_insert_with(|| is_layer() == Some(true));
+        if !is_in_layer || !self.shared.files.disks.contains_key(&host) {
             return Ok(());
         }
         let done = self.shared.files.disk_at(host, self.shared.network.now).and_then(act);
@@ -106,12 +122,20 @@ pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>) -> Out
         call.in_layer(write.file, |disk| disk.adopt_of_layer(&path_of(&write.file.file)))?;
     }
 
-    // Without a disk, the end of the call need not be awaited.
-    if call.shared.files.disk_of(write.file.id).is_none() && write.sync(write.file.flags()).is_none() {
-        call.shared.files.appearances.touch(write.file.id, call.scheduler.time_of_day());
-        return Ok(Step::Execute);
+    if call.shared.files.disk_of(write.file.id).is_some() {
+        return copy(call, write);
     }
-    copy(call, write)
+    let flags = write.file.flags();
+    if write.sync(flags).is_some() {
+        return copy(call, write);
+    }
+
+    // Without a disk, the end of the call need not be awaited.
+    if write.length > 0 && flags & libc::O_ACCMODE != libc::O_RDONLY {
+        let now = call.file_time();
+        call.shared.files.appearances.modify(write.file.id, now);
+    }
+    Ok(Step::Execute)
 }
 
 /// Handles any call that writes. One that includes a sync has its effect when the disk has had its time.

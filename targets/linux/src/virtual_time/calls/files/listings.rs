@@ -29,6 +29,7 @@ pub fn getdents(call: &mut Call<'_>, number: i32, buffer: u64, room: u32) -> Out
 fn list(call: &mut Call<'_>, number: i32, buffer: u64, room: u32, convert: fn(&mut [u8])) -> Outcome {
     let directory = call.descriptor(number)?;
     require(directory.kind == Kind::Directory, libc::ENOTDIR)?;
+    call.note_access(&directory);
     let mut file = &directory.file;
     let mut position = file.stream_position().map_err(number_of)?;
     if position >= END {

@@ -1,5 +1,6 @@
 //! The calls on files. The files are the kernel's; the handlers record what changes, and hide what differs between runs.
 
+pub mod attributes;
 pub mod changes;
 mod constant_files;
 pub mod listings;

@@ -30,7 +30,13 @@ pub fn mknodat(call: &mut Call<'_>, directory: i32, path: u64, mode: u32) -> Out
     call.machine.has_named_pipes |= mode & libc::S_IFMT == libc::S_IFIFO;
     match mode & libc::S_IFMT {
         0 | libc::S_IFREG | libc::S_IFIFO => create(call, directory, path),
-        _ => Ok(Step::Execute),
+        _ => {
+            let Some(place) = free_place(call, directory, path) else { return Ok(Step::Execute) };
+            call.execute()?;
+            let now = call.file_time();
+            call.shared.files.record_special(&place.path, now);
+            Ok(Step::Execute)
+        }
     }
 }
 

@@ -52,6 +52,7 @@ fn open_path(call: &mut Call<'_>, directory: i32, (address, path): (u64, PathBuf
         Some((directory, _)) if is_nameless && call.shared.files.disk_of(id_of(&directory)).is_some() => {
             return Err(libc::EOPNOTSUPP);
         }
+        Some(_) if is_nameless => return create_nameless(call),
         Some((file, _)) => {
             (file.is_file() && flags & libc::O_TRUNC != 0).then_some(Change::Resize { file, length: 0 })
         }
@@ -59,6 +60,16 @@ fn open_path(call: &mut Call<'_>, directory: i32, (address, path): (u64, PathBuf
         None => place_of_new(call, directory, path).map(Change::Create),
     };
     call.make(change)
+}
+
+/// Executes a call with `O_TMPFILE`, which leaves the times of the directory.
+fn create_nameless(call: &mut Call<'_>) -> Outcome {
+    let number = call.execute()?;
+    if let Some(file) = call.file_at(number as i32, 0) {
+        let now = call.file_time();
+        call.shared.files.appearances.create(id_of(&file), now);
+    }
+    Ok(Step::Execute)
 }
 
 /// Returns where a file is created. That is the target of a link that leads to nothing.

@@ -51,8 +51,19 @@ impl Call<'_> {
 
     /// Returns the file with the path at an address, or with null that of the descriptor itself.
     pub(super) fn file_at(&mut self, directory: i32, address: u64) -> Option<Metadata> {
+        self.handle_at(directory, address, 0)?.metadata().ok()
+    }
+
+    /// Returns a handle of that file. With `AT_SYMLINK_NOFOLLOW` in `flags`, it may be a symbolic link.
+    pub(super) fn handle_at(&mut self, directory: i32, address: u64, flags: i32) -> Option<File> {
         let path = if address == 0 { PathBuf::new() } else { self.tracee.path(address)? };
-        self.find(directory, &path)?.metadata().ok()
+        if flags & libc::AT_SYMLINK_NOFOLLOW != 0
+            && let Some(place) = self.place(directory, &path)
+        {
+            let unfollowed = libc::O_PATH | libc::O_NOFOLLOW;
+            return File::options().read(true).custom_flags(unfollowed).open(&place.path).ok();
+        }
+        self.find(directory, &path)
     }
 
     /// Returns the entry of a directory that has a path. Only the directory must exist.

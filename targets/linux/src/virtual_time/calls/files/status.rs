@@ -1,9 +1,10 @@
-//! The calls that describe files and set their times. What would differ from one run to the next is replaced: real times, the
+//! The calls that describe files. What would differ from one run to the next is replaced: real times, the
 //! numbers of devices and inodes, and free space.
 
-use crate::disk::internal::{FileId, id_of};
+use crate::disk::internal::FileId;
 use crate::virtual_time::calls::{Call, Outcome, Step};
 use crate::virtual_time::schedule::clock::SECOND;
+use crate::virtual_time::storage::{Sighting, Stamp, nanoseconds};
 
 /// The fields of `statfs` after the type: 256 GiB in blocks of 4 KiB, of which half are free; as many of 16 million files; no id;
 /// the longest name; and the size of a fragment.
@@ -13,6 +14,9 @@ const USUAL_TYPES: [u64; 6] = [0x9fa0, 0x6265_6572, 0x0102_1994, 0x1cd1, 0x5049_
 const EXT4: u64 = 0xef53;
 /// The first of two fields in a word.
 const LOW: u64 = 0xffff_ffff;
+/// The times in the results of `stat` and of `statx`, in their order.
+const TIMES_OF_STAT: [Stamp; 3] = [Stamp::Accessed, Stamp::Modified, Stamp::Changed];
+const TIMES_OF_STATX: [Stamp; 4] = [Stamp::Accessed, Stamp::Born, Stamp::Changed, Stamp::Modified];
 
 /// Also handles `fstatfs`. Servers derive their limits from the free space, which anything on this machine can change.
 pub fn statfs(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
@@ -32,7 +36,7 @@ pub fn stat(call: &mut Call<'_>, _file: u64, result: u64) -> Outcome {
         *block_size = 1;
     }
 
-    (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, times);
+    (*device, *inode) = disguise(call, (*device, *inode), *mode as u32, &TIMES_OF_STAT, times);
     if let Some([own_user, own_group]) = call.owner_of_files() {
         (*mode, *group) = (*mode & LOW | own_user << 32, own_group);
     }
@@ -56,7 +60,7 @@ pub fn statx(
     let [_, _, links, mode, inode, _, _, _, times @ .., _, device, mount] = &mut words;
 
     let real = (libc::makedev(*device as u32, (*device >> 32) as u32), *inode);
-    let shown = disguise(call, real, (*mode >> 32) as u32, times);
+    let shown = disguise(call, real, (*mode >> 32) as u32, &TIMES_OF_STATX, times);
     (*device, *inode, *mount) =
         (u64::from(libc::major(shown.0)) | u64::from(libc::minor(shown.0)) << 32, shown.1, shown.0);
     if let Some([user, group]) = call.owner_of_files() {
@@ -66,26 +70,17 @@ pub fn statx(
 }
 
 /// Replaces the times of a file, each of which has seconds and nanoseconds. Returns the numbers that it shows.
-fn disguise(call: &mut Call<'_>, file: FileId, mode: u32, times: &mut [u64]) -> FileId {
-    let (appearances, now) = (&mut call.shared.files.appearances, call.scheduler.time_of_day());
-    for [seconds, nanos] in times.as_chunks_mut().0 {
-        let real = (*seconds as i64).saturating_mul(SECOND as i64).saturating_add(i64::from(*nanos as u32));
-        if let Some(time) = appearances.time(file, real, mode & libc::S_IFMT == libc::S_IFREG, now) {
-            (*seconds, *nanos) = (time / SECOND, time % SECOND);
+fn disguise(call: &mut Call<'_>, file: FileId, mode: u32, stamps: &[Stamp], times: &mut [u64]) -> FileId {
+    let is_regular = mode & libc::S_IFMT == libc::S_IFREG;
+    let seen = Sighting { file, is_regular, host: call.machine.host, now: call.file_time() };
+    let appearances = &mut call.shared.files.appearances;
+
+    for (stamp, [seconds, nanos]) in stamps.iter().zip(times.as_chunks_mut().0) {
+        let real = nanoseconds(*seconds as i64, i64::from(*nanos as u32));
+        if let Some(time) = appearances.time(seen, *stamp, real) {
+            *seconds = time.div_euclid(SECOND as i64) as u64;
+            *nanos = time.rem_euclid(SECOND as i64) as u64;
         }
     }
     appearances.id(file)
-}
-
-/// Also handles `utimes`.
-pub fn utime(call: &mut Call<'_>, path: u64) -> Outcome {
-    utimensat(call, libc::AT_FDCWD, path)
-}
-
-/// Also handles `futimesat`. The kernel gives the file its real time, or the one that the program names.
-pub fn utimensat(call: &mut Call<'_>, directory: i32, path: u64) -> Outcome {
-    if let Some(file) = call.file_at(directory, path) {
-        call.shared.files.appearances.touch(id_of(&file), call.scheduler.time_of_day());
-    }
-    Ok(Step::Execute)
 }

@@ -37,10 +37,13 @@ impl Call<'_> {
         let directory = path.parent().and_then(|it| self.find(libc::AT_FDCWD, it));
         if let Some((directory, name)) = directory.zip(path.file_name())
             && self.execute().is_ok()
-            && let Ok(file) =
-                PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd())).join(name).metadata()
         {
-            self.shared.own_sockets.insert(id_of(&file));
+            let path = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd())).join(name);
+            if let Ok(file) = path.metadata() {
+                self.shared.own_sockets.insert(id_of(&file));
+            }
+            let now = self.file_time();
+            self.shared.files.record_special(&path, now);
         }
         Ok(Step::Execute)
     }
