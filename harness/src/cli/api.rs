@@ -60,7 +60,8 @@ fn definition(summary: &Summary, file: &Path) -> String {
         summary.title.split(|it: char| !it.is_ascii_alphabetic()).find(|it| !it.is_empty()).unwrap_or("api");
     let mut text = format!(
         "# docs/guides/any-api.md explains this file.\nname = {:?}\nnodes = 1\n\n[[process]]\nname = \"server\"\n\
-         start = [\"./server\", \"--listen\", \"{{{{ ip }}}}:8080\", \"--data\", \"{{{{ data }}}}\"]\nports = {{ client = 8080 }}\n\n\
+         start = [\"./server\", \"--listen\", \"{{{{ ip }}}}:8080\", \"--data\", \"{{{{ data }}}}\"]\n\
+         directory = \"{{{{ data }}}}\"\nports = {{ client = 8080 }}\n\n\
          [client]\ndriver = \"http\"\n\n[workloads.api]\nopenapi = {}\n",
         name.to_lowercase(),
         toml::Value::from(file.display().to_string())

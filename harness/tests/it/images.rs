@@ -11,6 +11,8 @@ const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/images");
 const OF_STORE: &str = "/usr/bin/redis-{server,cli}";
 const OF_SHOP: &str = "/usr/bin/{python3,redis-server} /usr/sbin/{gosu,nginx} /sbin/ldconfig /etc/ld.so.cache /usr/lib/{python3.*,postgresql} \
                        /usr/share/{postgresql,zoneinfo/UTC} /usr/lib/python3/dist-packages/{grpc,psycopg,six.py,typing_extensions.py}";
+const OF_GUNICORN: &str = "/usr/bin/{python3,gunicorn,redis-server} /usr/lib/python3.* \
+                           /usr/lib/python3/dist-packages/{gunicorn*,pkg_resources}";
 const STORE: &str = r#"name = "store"
     compose = "view.yaml"
     roles.store = 1
@@ -266,4 +268,54 @@ fn soak_containers_with_musl_have_places() {
     assert!(
         project.expect(1, &format!("{test} 1s:hold:for=400ms@function:encode")).out.contains("lost element")
     );
+}
+
+#[test]
+#[ignore = "real: needs root, Docker, Compose and Redis"]
+fn the_files_of_simulated_containers_keep_their_times_across_a_restart() {
+    let services @ Services(project) = &Services::with_image_of(OF_STORE);
+    project.write(
+        "bound/times.sh",
+        "if [ ! -e /file ]; then echo x >/file; sleep 1; chown 5 /file; fi
+        stat -c 'times %.3Y %.3Z' /file
+        exec redis-server --protected-mode no",
+    );
+    project.write(
+        "times.yaml",
+        "services: {db: {image: $IMAGE, ports: ['6379:6379'], volumes: ['./bound:/bound'], command: sh /bound/times.sh}}",
+    );
+    project.write(
+        "plan.json",
+        r#"[["1s", "kill:db"], ["3s", "repair:kill"], ["5s", "crash:db"], ["7s", "repair:crash"]]"#,
+    );
+    project.expect(0, "test --compose times.yaml --on sim --seed 1 --time-limit 9s --plan plan.json --expect recovery -- redis-cli ping");
+
+    let printed = services.shell("grep -o 'times .*' store/latest/nodes/n1/node.log");
+    let starts: Vec<&str> = printed.lines().collect();
+    assert_eq!(starts, [starts[0]; 3]);
+    let times: Vec<f64> = starts[0].split(' ').skip(1).map(|time| time.parse().unwrap()).collect();
+    assert_eq!((times[1] - times[0]).round(), 1.0, "{printed}");
+}
+
+#[test]
+#[ignore = "soak: needs gunicorn"]
+fn soak_simulated_containers_with_gunicorn_stay_broken_as_those_of_an_engine_do() {
+    let services @ Services(project) = &Services::with_image_of(OF_GUNICORN);
+    project.write("plan.json", r#"[["1s", "kill:db"], ["2s", "repair:kill"]]"#);
+    let test = |target: &str| {
+        format!(
+            "test --compose orders.yaml --on {target} --seed 1 --time-limit 4s --plan plan.json --expect recovery \
+             -- curl --fail --silent --max-time 5 http://127.0.0.1:18000"
+        )
+    };
+
+    for target in ["sim", "docker"] {
+        let broken = project.expect(1, &test(target)).out;
+        assert!(broken.contains("still broken after the repair"), "{broken}");
+        services.shell("! grep -r 'WORKER TIMEOUT' store/latest/nodes/");
+    }
+    services.shell("echo RECONNECTS=yes >>.env");
+    for target in ["sim", "docker"] {
+        project.expect(0, &test(target));
+    }
 }

@@ -45,6 +45,7 @@ mod manual;
 mod members;
 mod model_histories;
 mod netns;
+mod outside_files;
 mod packages;
 mod page;
 mod primary_backup;

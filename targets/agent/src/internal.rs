@@ -54,6 +54,8 @@ pub enum DiskRequest {
     CutPower(Option<u64>),
     /// Return whether the disk itself has failed.
     Check,
+    /// Return whether the disk has a regular file.
+    HoldsFiles,
 }
 
 /// The result of a [`DiskRequest`].
@@ -66,6 +68,8 @@ pub enum DiskAnswer {
     Cut(PowerCut),
     /// Why the disk itself has failed.
     Failed(String),
+    /// Whether the disk has a regular file.
+    HoldsFiles(bool),
 }
 
 /// A request with the id that its answer repeats.

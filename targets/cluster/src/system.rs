@@ -166,6 +166,18 @@ pub trait System: Send + Sync {
         None
     }
 
+    /// Returns the files that a node is known to have written outside its data directory.
+    #[doc(hidden)]
+    fn outside_files(&self, _: NodeId) -> Vec<PathBuf> {
+        Vec::new()
+    }
+
+    /// Returns the warnings about such files at the end of a run.
+    #[doc(hidden)]
+    fn outside_file_warnings(&self, _has_disk_faults: bool) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns the triggers of the user that this line of a node's log sets off.
     fn triggers_in(&self, _line: &str) -> Vec<MessageKind> {
         Vec::new()

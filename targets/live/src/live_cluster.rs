@@ -590,7 +590,11 @@ impl<G: Platform> Cluster for LiveCluster<G> {
     }
 
     fn remarks(&self) -> Vec<String> {
-        self.running.iter().filter_map(|running| running.injector.lossy_disks.limit()).collect()
+        let Some(Running { injector, .. }) = &self.running else { return Vec::new() };
+        let has_disk_faults = self.lossy_disks || injector.data_corruption.was_attempted();
+        let mut remarks = self.system.outside_file_warnings(has_disk_faults);
+        remarks.extend(injector.lossy_disks.limit());
+        remarks
     }
 
     fn stop(&mut self) -> Result<(), HarnessError> {

@@ -8,6 +8,7 @@ use cluster::{Cluster, HarnessError};
 use history::internal::{Evidence, FaultResult};
 use history::{DiskFault, Fault, FaultKind, FileCorruption, NodeId, Rng, Time, Unsynced, fact};
 use linux::disk::internal::{DiskModel, PowerCut};
+use linux::disk::outside::Reach;
 use linux::disk::{DiskCounters, DiskFaults};
 use linux::virtual_time::internal::{Answer, Disks, Request};
 use std::collections::BTreeSet;
@@ -88,6 +89,7 @@ impl Programs {
         unsynced: Option<Unsynced>,
     ) -> Result<FaultResult, HarnessError> {
         let mut seen = Vec::new();
+        let mut reach = Vec::new();
         for node in nodes.iter().copied() {
             if !self.kill(node) {
                 continue;
@@ -96,12 +98,13 @@ impl Programs {
             let tear = PowerCut::draw_tear(unsynced, &mut disks.rng);
             if let Answer::Cut(cut) = disks.lossy.execute(Request::CutPower(node.0, tear)).map_err(failure)? {
                 seen.push(self.about(node, cut.evidence(tear.is_some())));
+                reach.push((self.name(node).to_string(), Reach::of(&cut)));
             }
         }
 
         Ok(match seen.is_empty() {
             true => FaultResult::Skipped("these nodes are down already".to_owned()),
-            false => FaultResult::Installed(Evidence::join(seen, "; ")),
+            false => FaultResult::conclude(seen, Reach::doubt(&reach).into_iter().collect(), "; "),
         })
     }
 

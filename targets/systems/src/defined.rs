@@ -3,9 +3,10 @@
 use crate::command;
 use crate::description::Description;
 use crate::drivers::{ClientEndpoint, Driver, RunFacts};
+use crate::outside_files::Findings;
 use crate::own_faults::{FaultState, OwnFault};
 use crate::supervisor::{
-    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, SupervisorStatus,
+    ASSERTIONS_VARIABLE, MembersRequest, MembersSpec, NodeSpec, Probe, RESTORES, StatusLine, SupervisorStatus,
 };
 use crate::variables::Variables;
 use cluster::{
@@ -13,6 +14,7 @@ use cluster::{
     NodeConfig, NodeStatus, OwnRestart, OwnStep, System,
 };
 use history::{CallKind, Membership, MembershipChange, MessageKind, NodeId, ProcessId};
+use linux::virtual_time::internal::is_inside;
 use protocols::rpc::NodeAddresses;
 use regex::bytes::Regex;
 use serde::de::DeserializeOwned;
@@ -47,6 +49,8 @@ pub struct DefinedSystem {
     changes: Mutex<BTreeMap<NodeId, Changes>>,
     /// The state of each fault of the user, by its name.
     faults: BTreeMap<String, Arc<FaultState>>,
+    /// What real nodes have written outside their data directories.
+    outside: Arc<Mutex<Findings>>,
 }
 
 /// How faults of the user have changed the start of a node.
@@ -94,6 +98,7 @@ impl DefinedSystem {
             triggers,
             changes: Mutex::default(),
             faults,
+            outside: Arc::default(),
         })
     }
 
@@ -219,6 +224,13 @@ impl System for DefinedSystem {
         let mut processes = self.definition.processes_of(config.node);
         for process in processes.iter_mut().filter(|_| self.definition.application.has_assertions()) {
             process.env.insert(ASSERTIONS_VARIABLE.to_owned(), String::new());
+        }
+
+        if !self.external && !is_inside() {
+            self.outside
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .begin_start(config.node, &self.definition);
         }
 
         let mut variables = self.definition.variables(config);
@@ -392,6 +404,17 @@ impl System for DefinedSystem {
         self.definition.application.own.crash_point(&trigger.to_string())
     }
 
+    fn outside_files(&self, node: NodeId) -> Vec<PathBuf> {
+        self.outside.lock().unwrap_or_else(PoisonError::into_inner).paths_of(node)
+    }
+
+    fn outside_file_warnings(&self, has_disk_faults: bool) -> Vec<String> {
+        self.outside
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .warnings(&self.definition, has_disk_faults)
+    }
+
     fn triggers_in(&self, line: &str) -> Vec<MessageKind> {
         self.triggers
             .iter()
@@ -404,10 +427,15 @@ impl System for DefinedSystem {
         if self.external {
             return self.probe_status(address);
         }
+        let findings = Arc::clone(&self.outside);
         Box::pin(async move {
             let stream = TcpStream::connect(address).await.ok()?;
             let line = BufReader::new(stream).lines().next_line().await.ok()??;
-            let SupervisorStatus { leader, clocks } = serde_json::from_str(&line).ok()?;
+            let StatusLine { status, outside } = serde_json::from_str(&line).ok()?;
+            if let Some(report) = outside {
+                findings.lock().unwrap_or_else(PoisonError::into_inner).add(report);
+            }
+            let SupervisorStatus { leader, clocks } = status;
             let clock = clocks.map(|(wall_ns, monotonic_ns)| ClockTimes { wall_ns, monotonic_ns });
             Some(NodeStatus { primary: leader, term: 0, clock, members: None })
         })

@@ -15,6 +15,7 @@ pub mod drivers;
 mod frames;
 mod json_lines;
 mod line_breaks;
+mod outside_files;
 mod own_faults;
 mod probe;
 mod ranges;

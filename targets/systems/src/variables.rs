@@ -360,7 +360,7 @@ fn shortened(text: &str) -> String {
 impl Variables {
     /// Checks that a process can be started, and its texts with these values.
     pub(crate) fn check(&self, process: &Process) -> Result<(), String> {
-        let Process { setup, start, unit, restart, env, user, files, ready, .. } = process;
+        let Process { setup, start, unit, restart, env, user, files, ready, directory, .. } = process;
         match (start.first(), unit) {
             (None, None) => {
                 return Err(
@@ -373,7 +373,7 @@ impl Variables {
             _ => {}
         }
         let commands = [setup, start, restart].into_iter().flatten().chain(unit);
-        let mut texts = commands.chain(env.values()).chain(files.values()).chain(user);
+        let mut texts = commands.chain(env.values()).chain(files.values()).chain(user).chain(directory);
         texts.try_for_each(|text| self.render_all(std::slice::from_ref(text)).map(drop))?;
         ready.as_ref().map_or(Ok(()), |probe| probe.validate(self).map_err(|why| format!("ready: {why}")))
     }

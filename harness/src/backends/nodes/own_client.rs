@@ -8,6 +8,7 @@ use history::{
     Call, CallId, CallKind, Membership, MembershipChange, NodeId, Outcome, ProcessId, UnknownReason,
 };
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use std::{io, thread};
@@ -125,6 +126,14 @@ impl System for WithOwnClient {
 
     fn starts_other_programs(&self) -> bool {
         self.inner.starts_other_programs()
+    }
+
+    fn outside_files(&self, node: NodeId) -> Vec<PathBuf> {
+        self.inner.outside_files(node)
+    }
+
+    fn outside_file_warnings(&self, has_disk_faults: bool) -> Vec<String> {
+        self.inner.outside_file_warnings(has_disk_faults)
     }
 
     fn membership_interface(&self) -> Result<MembershipInterface, String> {

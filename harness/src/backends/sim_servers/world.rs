@@ -233,6 +233,9 @@ impl Guest for Loaded {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
         }
         world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
+        for warning in linux::disk::outside::warnings(&world.outside_files()) {
+            notify(Notice::Warning(&warning));
+        }
         compose::restarts(&self.layout.containers, &self.layout.run)
             .for_each(|it| notify(Notice::Warning(&it)));
         let times =

@@ -52,6 +52,7 @@ impl Disk {
             DiskRequest::SetOff(is_off) => disk.set_off(is_off).map(|()| DiskAnswer::Done),
             DiskRequest::CutPower(tear) => disk.cut_power(tear).map(DiskAnswer::Cut),
             DiskRequest::Check => Ok(disk.failure().map_or(DiskAnswer::Done, DiskAnswer::Failed)),
+            DiskRequest::HoldsFiles => Ok(DiskAnswer::HoldsFiles(disk.holds_files())),
         };
         answer.map_err(|why| why.to_string())
     }

@@ -5,6 +5,7 @@ use history::internal::{Evidence, FIRST_START_LOSSES};
 use history::{DiskFault, Rng, Unsynced, fact};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The faults of a simulated disk. The default has none.
@@ -107,6 +108,16 @@ pub struct PowerCut {
     pub names: Vec<String>,
     /// Whether calls of sync(2) and syncfs(2) would have reached the disk.
     pub sees_syncs: bool,
+    /// Whether the disk had a regular file when the power failed.
+    #[serde(default)]
+    pub had_files: bool,
+    /// The files that the node has written outside the disk. Only a simulator sets this, and only for a disk
+    /// without files.
+    #[serde(default)]
+    pub outside: Vec<PathBuf>,
+    /// Whether that simulator has found that the node needs no disk.
+    #[serde(default)]
+    pub is_stateless: bool,
     /// How old the last lost change at each of these paths was.
     #[serde(default)]
     pub(super) ages: BTreeMap<String, Duration>,

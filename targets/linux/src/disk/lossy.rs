@@ -148,6 +148,12 @@ impl LossyDisk {
         Ok(lost)
     }
 
+    /// Returns whether the disk has a regular file, durable or not.
+    #[doc(hidden)]
+    pub fn holds_files(&self) -> bool {
+        self.volume.holds_files()
+    }
+
     /// Writes back the kernel's cache of this disk and empties it.
     fn invalidate_cache(&self) -> Result<(), DiskError> {
         let mut numbers = self.volume.numbers(false).into_iter();

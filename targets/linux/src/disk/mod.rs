@@ -36,6 +36,8 @@ mod mappings;
 #[cfg(target_arch = "x86_64")]
 mod mirror;
 mod names;
+#[doc(hidden)]
+pub mod outside;
 mod probe;
 mod state;
 #[cfg(test)]

@@ -7,6 +7,7 @@ use super::handle::Handle;
 use super::inodes::ROOT;
 use super::kernel;
 use super::names::{self, DirectoryEntry, NameDurability};
+use super::outside::holds_files;
 use super::state::State;
 use super::unsynced::{Unsynced, read_plain};
 use history::Rng;
@@ -487,9 +488,16 @@ impl Volume {
     /// Simulates a power cut: loses the unsynced changes, or, with `rng`, a random part of them. Returns what was lost, and
     /// the directory entries that have changed.
     pub fn lose(&self, rng: Option<Rng>) -> io::Result<(PowerCut, Vec<DirectoryEntry>)> {
+        let had_files = self.holds_files();
         let lost = self.serve(|state| state.cut_power(rng).map_err(io::Error::other));
         self.changed.notify_all();
-        lost
+        lost.map(|(cut, changed)| (PowerCut { had_files, ..cut }, changed))
+    }
+
+    /// Returns whether the disk has a regular file, durable or not.
+    pub fn holds_files(&self) -> bool {
+        let state = self.state();
+        state.inodes.handle(ROOT).is_ok_and(|root| holds_files(&root.path()))
     }
 
     /// Replaces the faults of the disk by these, and returns the old ones; the default has none.

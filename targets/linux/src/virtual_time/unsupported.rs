@@ -82,6 +82,10 @@ impl World {
         match self.0 {}
     }
 
+    pub fn outside_files(&self) -> Vec<crate::disk::outside::OutsideFile> {
+        match self.0 {}
+    }
+
     pub fn unknown_functions(&self) -> Vec<String> {
         match self.0 {}
     }

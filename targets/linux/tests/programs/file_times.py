@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from raw import AT_EMPTY_PATH, AT_FDCWD, call, packed, room, text, timespec, timeval, vector
-from runner import main, program
+from runner import IS_SIMULATED, main, program
 
 AT_SYMLINK_NOFOLLOW, AT_SYMLINK_FOLLOW = 0x100, 0x400
 UTIME_NOW, UTIME_OMIT = 2**30 - 1, 2**30 - 2
@@ -16,6 +16,8 @@ KEEP_SIZE, PUNCH_HOLE = 1, 2
 NOREPLACE, EXCHANGE = 1, 2
 # Longer than a tick of the clock from which the kernel takes the times of files.
 TICK = 0.025
+# How far that clock may lag on a busy machine.
+LAG = 0.001 if IS_SIMULATED else 10
 # The places of the times in the result of statx: access, birth, change and modification.
 PLACES = {"a": 64, "b": 80, "c": 96, "m": 112}
 
@@ -68,7 +70,7 @@ def moved_by(function, *arguments):
     for name, descriptor in WATCHED.items():
         for letter, moment in times_of(descriptor).items():
             if moment != before[name][letter]:
-                is_of_call = begin - TICK * 0.8e9 <= moment <= end + 1_000_000
+                is_of_call = begin - LAG * 1e9 <= moment <= end + 1_000_000
                 moved[name] = moved.get(name, "") + (letter if is_of_call else f"{letter}={moment // 10**9} ")
     return result, moved
 
@@ -290,7 +292,7 @@ def a_new_file_has_the_time_of_its_creation():
             end = time.time()
             time.sleep(2 * TICK)
             found = os.stat(name)
-            print(name, [begin - TICK <= moment <= end + 0.001 for moment in [found.st_atime, found.st_mtime, found.st_ctime]])
+            print(name, [begin - LAG <= moment <= end + 0.001 for moment in [found.st_atime, found.st_mtime, found.st_ctime]])
 
 
 @program

@@ -25,12 +25,17 @@ struct State {
     rng: Rng,
     /// The nodes that have not served clients since the corruption.
     damaged: BTreeSet<NodeId>,
+    /// Whether any corruption was attempted.
+    was_attempted: bool,
 }
 
 impl DataCorruption {
     /// Creates the state of a cluster with intact data. `control` changes files, and `rng` chooses the places.
     pub fn new(control: Arc<dyn NodeControl>, rng: Rng) -> DataCorruption {
-        DataCorruption { control, state: Mutex::new(State { rng, damaged: BTreeSet::new() }) }
+        DataCorruption {
+            control,
+            state: Mutex::new(State { rng, damaged: BTreeSet::new(), was_attempted: false }),
+        }
     }
 
     /// Copies a node's data directory `data`, so that a later [`FileCorruption::Rollback`] can replace it by the copy.
@@ -47,6 +52,7 @@ impl DataCorruption {
     /// # Errors
     /// If there are no files to corrupt, or the file system refuses.
     pub fn corrupt(&self, node: NodeId, data: &Path, damage: &FileCorruption) -> Result<String, String> {
+        self.lock().was_attempted = true;
         let seed = self.lock().rng.bits();
         let done = self.control.corrupt_data(node, data, damage, seed)?;
         // Bit rot is permanent, so it is never repaired.
@@ -54,6 +60,11 @@ impl DataCorruption {
             self.lock().damaged.insert(node);
         }
         Ok(done)
+    }
+
+    /// Returns whether any corruption was attempted.
+    pub fn was_attempted(&self) -> bool {
+        self.lock().was_attempted
     }
 
     /// Records that a node serves clients. From then on its corrupted data is not restored, because that would lose

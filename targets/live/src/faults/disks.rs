@@ -12,6 +12,7 @@ use cluster::HarnessError;
 use history::internal::{Evidence, FaultResult};
 use history::{DiskFault, NodeId, Rng, Unsynced, fact};
 use linux::disk::internal::{DiskModel, PowerCut};
+use linux::disk::outside::Reach;
 use linux::disk::{DiskCounters, DiskFaults};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -136,7 +137,7 @@ impl LossyDisks {
 
     /// Cuts the power of a stopped node's disk. Unsynced writes are all lost, or torn: any part of them survives.
     /// `unsynced` selects one of the two; `None` selects at random. `may_sync_all` is whether the node may call sync(2).
-    /// Returns what was lost.
+    /// Returns what was lost, and the whole answer of the disk if it gives one.
     ///
     /// # Errors
     /// If the node has no lossy disk, or the underlying file system fails.
@@ -145,7 +146,7 @@ impl LossyDisks {
         node: NodeId,
         unsynced: Option<Unsynced>,
         may_sync_all: bool,
-    ) -> Result<Evidence, String> {
+    ) -> Result<(Evidence, Option<PowerCut>), String> {
         let tear = PowerCut::draw_tear(unsynced, &mut self.mounted().rng);
         let (torn, how) = (tear.is_some(), if tear.is_some() { "torn: " } else { "" });
         let since_start = self.mounted().started.map_or(Duration::MAX, |started| started.elapsed());
@@ -153,10 +154,8 @@ impl LossyDisks {
         // After a failure the run must end, before the node starts with what is left.
         let answer = self.request(node, DiskRequest::CutPower(tear)).inspect_err(|_| drop(self.check()))?;
         let DiskAnswer::Cut(cut) = answer else {
-            return self
-                .control
-                .cut_power(node, tear)
-                .map(|lost| fact!("power-cut", "{how}{losses}", torn, losses = lost));
+            let lost = self.control.cut_power(node, tear)?;
+            return Ok((fact!("power-cut", "{how}{losses}", torn, losses = lost), None));
         };
 
         let cut = cut.after_first_start(since_start);
@@ -164,9 +163,17 @@ impl LossyDisks {
         let has_lost = cut.losses.files + cut.losses.names > 0;
         if has_lost && may_sync_all && !cut.sees_syncs {
             self.mounted().may_have_missed_syncs = true;
-            return Ok(seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())));
+            return Ok((seen.and("; ", Evidence::note(UNSEEN_SYNCS.to_owned())), Some(cut)));
         }
-        Ok(seen)
+        Ok((seen, Some(cut)))
+    }
+
+    /// Returns whether the disk of any real node has a file.
+    fn hold_files(&self) -> bool {
+        let lossy = self.mounted().lossy.clone();
+        lossy
+            .into_iter()
+            .any(|node| self.request(node, DiskRequest::HoldsFiles) == Ok(DiskAnswer::HoldsFiles(true)))
     }
 
     /// Injects a fault into a node's lossy disk, in place of an earlier one. Returns how many requests and errors the disk has
@@ -256,6 +263,7 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
     }
 
     let (mut seen, mut doubts) = (notes([skipped, limits].concat()), Vec::new());
+    let mut reach = Vec::new();
     for (node, process) in killed {
         let (id, pid) = (node.id(), process.pid);
         match process.wait_for_exit(EXIT_TIMEOUT).await {
@@ -268,13 +276,15 @@ pub async fn crash(injector: &Arc<Injector>, nodes: &[NodeId], unsynced: Option<
             }
         }
         match power_cut(injector, id, unsynced).await {
-            Ok(lost) => {
+            Ok((lost, reached)) => {
+                reach.push((id.to_string(), reached));
                 let exited = fact!("exited", "process {pid} was killed", pid = pid.as_raw());
                 seen.push(exited.and("; ", lost).of_node(id));
             }
             Err(why) => doubts.push(format!("{id}: process {pid} was killed; {why}")),
         }
     }
+    doubts.extend(Reach::doubt(&reach));
     at_once(conclusion(seen, doubts))
 }
 
@@ -289,11 +299,33 @@ async fn power_cut(
     injector: &Arc<Injector>,
     node: NodeId,
     unsynced: Option<Unsynced>,
-) -> Result<Evidence, String> {
+) -> Result<(Evidence, Reach), String> {
     let shared = Arc::clone(injector);
     let may_sync_all = injector.cluster.system.starts_other_programs();
-    let cut = spawn_blocking(move || shared.lossy_disks.cut_power(node, unsynced, may_sync_all)).await;
-    cut.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
+    let cut = spawn_blocking(move || {
+        let (lost, cut) = shared.lossy_disks.cut_power(node, unsynced, may_sync_all)?;
+        Ok((lost, cut.map_or(Reach::Files, |cut| reach_of(&shared, node, &cut))))
+    });
+    cut.await.unwrap_or_else(|panic| Err(format!("{panic}; please report this bug")))
+}
+
+/// Returns what a power cut had of a node to act on. May block.
+fn reach_of(injector: &Injector, node: NodeId, cut: &PowerCut) -> Reach {
+    let system = &injector.cluster.system;
+    if cut.had_files || injector.cluster.hosts.simulation().is_some() {
+        return Reach::of(cut);
+    }
+    // A reference node has no files but those on its disk.
+    if !system.starts_other_programs() {
+        return Reach::Stateless;
+    }
+
+    let outside = system.outside_files(node);
+    if outside.is_empty() && injector.lossy_disks.hold_files() {
+        Reach::Stateless
+    } else {
+        Reach::Nothing(outside)
+    }
 }
 
 /// Injects a fault into the disks of these nodes, such as I/O errors. Nodes without a lossy disk are skipped. The result is

@@ -81,7 +81,11 @@ impl Description {
             let has_commands =
                 !process.setup.is_empty() || !process.restart.is_empty() || process.unit.is_some();
             let has_options = process.stop.is_some() || process.user.is_some() || process.ready.is_some();
-            !has_commands && !has_options && process.ports.is_empty() && process.files.is_empty()
+            !has_commands
+                && !has_options
+                && process.directory.is_none()
+                && process.ports.is_empty()
+                && process.files.is_empty()
         };
 
         let known = ["name", "about", "nodes", "settings", "process", "client", "guarantees"];

@@ -46,6 +46,9 @@ pub struct Process {
     /// The check that succeeds when the process is ready. By default, each of its ports must accept connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Probe>,
+    /// The working directory of its commands; `None` for the directory of the definition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) directory: Option<String>,
     /// The role whose nodes run the process; `None` for all nodes.
     #[serde(default, skip_serializing)]
     pub(crate) role: Option<String>,

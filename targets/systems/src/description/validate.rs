@@ -110,6 +110,12 @@ fn check_process(process: &Process) -> Result<(), String> {
         ));
     }
 
+    if unit.is_some() && process.directory.is_some() {
+        return Err(format!(
+            "process {name}: with `unit`, systemd's unit sets the working directory; remove `directory`"
+        ));
+    }
+
     match stop.as_ref().filter(|stop| format!("SIG{stop}").parse::<Signal>().is_err()) {
         Some(stop) => {
             Err(format!("process {name}: stop = {stop:?} is no signal; use a name such as \"INT\""))

@@ -12,6 +12,7 @@ mod names;
 mod simulated_setup;
 mod unit;
 mod user;
+mod working_directory;
 
 pub(crate) use crate::assertions::VARIABLE as ASSERTIONS_VARIABLE;
 pub use crate::probe::Probe;
@@ -22,6 +23,7 @@ pub use unit::{UnitArgs, run as run_unit};
 
 use crate::command;
 use crate::description::sections::Process;
+use crate::outside_files;
 use crate::variables::Variables;
 use leadership::Leadership;
 use linux::clock::ClockObserver;
@@ -45,8 +47,8 @@ use std::os::unix::fs::chown;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, PoisonError};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 use unit::SystemdUnit;
@@ -99,6 +101,16 @@ pub struct SupervisorStatus {
     /// What the clocks of the node's processes show: the time since 1970 and the monotonic time, in nanoseconds. `None`
     /// if the clocks were changed, and no process has read them since.
     pub clocks: Option<(i64, i64)>,
+}
+
+/// The whole line that a supervisor sends.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StatusLine {
+    #[serde(flatten)]
+    pub status: SupervisorStatus,
+    /// What the node writes outside its data directory; `None` in the simulator, which sees that itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside: Option<outside_files::Report>,
 }
 
 /// The arguments of `tribunal supervise`, which runs the processes of one node.
@@ -214,9 +226,13 @@ impl NodeSpec {
         self.forget_earlier_membership()?;
         let mut running = RunningProcesses::default();
         for process in &self.processes {
+            let may_miss_files = process.directory.is_some() && !self.start_marker(process).exists();
             let child = self.start(process).map_err(|why| format!("process {}: {why}", process.name))?;
             running.0.push((process.name.clone(), child));
             if !self.wait_until_ready(process, &mut running, &stop)? {
+                if may_miss_files && !stop.load(Ordering::Relaxed) {
+                    self.advise_on_directory(process, &process.start);
+                }
                 return Ok(self.stop_processes(&mut running, &stop));
             }
         }
@@ -301,6 +317,9 @@ impl NodeSpec {
         fs::create_dir_all(&temporary)
             .map_err(|error| format!("cannot create {}: {error}", temporary.display()))?;
         self.change_owner(process, &temporary)?;
+        if process.directory.is_some() {
+            self.create_working_directory(process)?;
+        }
         if first && !process.setup.is_empty() {
             self.set_up(process)?;
         }
@@ -321,6 +340,29 @@ impl NodeSpec {
             .map_err(|error| self.start_error(process, &command[0], &error))
     }
 
+    /// Creates the `directory` of a process, if it is missing and belongs to the node.
+    fn create_working_directory(&self, process: &Process) -> Result<(), String> {
+        let directory = working_directory::of(process, &self.variables)?;
+        if directory.is_dir() {
+            return Ok(());
+        }
+        if !directory.starts_with(&self.variables.dir) && !directory.starts_with(&self.variables.data) {
+            return Err(format!(
+                "its `directory` {} does not exist; create it, or choose one in {{{{ data }}}}",
+                directory.display()
+            ));
+        }
+        fs::create_dir_all(&directory)
+            .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+        self.change_owner(process, &directory)
+    }
+
+    /// Logs why a command of a process with `directory` may have failed at the first start.
+    fn advise_on_directory(&self, process: &Process, command: &[String]) {
+        let words = self.words(process, command).unwrap_or_default();
+        eprintln!("{}", working_directory::advice(&process.name, &self.variables.home, &words));
+    }
+
     /// Runs the setup of a process.
     fn set_up(&self, process: &Process) -> Result<(), String> {
         let mut command = self.command(process, &process.setup)?;
@@ -336,6 +378,9 @@ impl NodeSpec {
 
         let status =
             command.status().map_err(|error| self.start_error(process, &process.setup[0], &error))?;
+        if !status.success() && process.directory.is_some() {
+            self.advise_on_directory(process, &process.setup);
+        }
         let key = if self.variables.settings.contains_key(RESTORES) { "restore" } else { "setup" };
         if status.success() { Ok(()) } else { Err(format!("the command `{key}` failed: {status}")) }
     }
@@ -363,11 +408,20 @@ impl NodeSpec {
         format!("cannot run {program:?}: {error}{advice}")
     }
 
+    /// Returns the program and the arguments of a command of a process.
+    fn words(&self, process: &Process, command: &[String]) -> Result<Vec<String>, String> {
+        let words = self.variables.render_all(command)?;
+        match process.directory {
+            Some(_) => Ok(working_directory::with_programs_of(&self.variables.home, words)),
+            None => Ok(words),
+        }
+    }
+
     fn command(&self, process: &Process, command: &[String]) -> Result<Command, String> {
-        let command = self.variables.render_all(command)?;
+        let command = self.words(process, command)?;
         let (program, args) = command.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
-        command.args(args).current_dir(&self.variables.home).stdin(Stdio::null());
+        command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());
         // Processes of different nodes may have the same process id, by which some name their temporary files.
         command.env("TMPDIR", self.variables.dir.join(TEMPORARY));
         for (name, value) in &process.env {
@@ -454,6 +508,8 @@ impl NodeSpec {
         let interval = (!is_inside()).then_some(PROBE_INTERVAL);
         let mut leadership =
             self.leader.clone().map(|probe| Leadership::watch(probe, self.variables.clone(), interval));
+        let outside =
+            if is_inside() { None } else { Some(outside_files::watch(&self.variables, &self.processes)) };
         thread::spawn(move || {
             for stream in listener.incoming() {
                 lease.renew();
@@ -461,7 +517,10 @@ impl NodeSpec {
                 let times = clocks.iter_mut().find_map(ClockObserver::times);
                 let clocks = times.map(|times| (times.wall_ns, times.monotonic_ns));
                 let status = SupervisorStatus { leader, clocks };
-                let line = serde_json::to_string(&status).unwrap_or_default() + "\n";
+                let outside = outside
+                    .as_ref()
+                    .map(|report| report.lock().unwrap_or_else(PoisonError::into_inner).clone());
+                let line = serde_json::to_string(&StatusLine { status, outside }).unwrap_or_default() + "\n";
                 // The harness may have stopped waiting.
                 let Ok(mut stream) = stream else { continue };
                 let sent = stream.write_all(line.as_bytes());

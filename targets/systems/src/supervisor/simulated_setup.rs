@@ -18,7 +18,7 @@ pub fn delegate(command: &Command, variables: &Variables) -> Result<bool, String
     let setup = Setup {
         command: [command.get_program()].into_iter().chain(command.get_args()).map(Into::into).collect(),
         environment: env::vars_os().chain(own).collect(),
-        directory: variables.home.clone(),
+        directory: command.get_current_dir().unwrap_or(&variables.home).to_owned(),
         node_directory: variables.dir.clone(),
     };
     let request = |waited| {

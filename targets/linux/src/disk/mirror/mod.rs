@@ -144,6 +144,11 @@ impl Mirror {
         self.twins.contains_key(&file)
     }
 
+    /// Returns whether the disk has a regular file, durable or not.
+    pub fn holds_files(&self) -> bool {
+        self.volume.holds_files()
+    }
+
     /// Returns the number of a file's twin. Unlike its [`FileId`], this outlasts a power cut.
     pub fn number(&self, file: FileId) -> Option<u64> {
         self.twins.get(&file).map(|twin| twin.number)

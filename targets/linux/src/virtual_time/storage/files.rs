@@ -1,6 +1,7 @@
 //! The files of a world. They are the kernel's; this keeps their virtual times, and the disks that can lose them.
 
 use super::appearances::{Appearance, Appearances};
+use super::outside::OutsideFiles;
 use crate::disk::internal::{Change, FileId, Mirror, PendingSync, PowerCut, id_of};
 use crate::virtual_time::requests::Host;
 use history::Rng;
@@ -17,7 +18,9 @@ pub struct Files {
     roots: BTreeMap<Host, (PathBuf, u64)>,
     pub appearances: Appearances,
     pub assertions: super::assertions::Assertions,
-    /// Those of the deleted files of each disk, which a power cut may bring back, by their numbers there.
+    /// What each node has written outside its data directory.
+    pub outside: BTreeMap<Host, OutsideFiles>,
+    /// The appearances of the deleted files of each disk, which a power cut may bring back, by their numbers there.
     deleted: BTreeMap<Host, BTreeMap<u64, Appearance>>,
     /// Draws how long syncs take.
     pub rng: Rng,
@@ -31,6 +34,7 @@ impl Files {
             roots: BTreeMap::new(),
             appearances,
             assertions: Default::default(),
+            outside: BTreeMap::new(),
             deleted: BTreeMap::new(),
             rng,
         }
@@ -48,14 +52,31 @@ impl Files {
     /// Cuts the power of a disk. That makes some files anew, which keep their times and their numbers.
     pub fn cut_power(&mut self, host: Host, tear: Option<u64>, now: u64) -> io::Result<PowerCut> {
         let disk = self.disk_at(host, now)?;
-        let (before, cut, after) = (disk.numbers(), disk.cut_power(tear)?, disk.numbers());
+        let before = disk.numbers();
+        let mut cut = disk.cut_power(tear)?;
+        let after = disk.numbers();
 
         let mut known = self.deleted.remove(&host).unwrap_or_default();
         known.extend(before.into_iter().map(|(file, number)| (number, self.appearances.take(file))));
         for (file, number) in after {
             self.appearances.set(file, known.remove(&number).unwrap_or_default());
         }
+
+        if !cut.had_files {
+            cut.outside = self.outside.get(&host).map(OutsideFiles::paths).unwrap_or_default();
+            cut.is_stateless = self.is_stateless(host);
+        }
         Ok(cut)
+    }
+
+    /// Returns whether a machine whose disk has no file needs none. If no disk has a file, the nodes may
+    /// just not have written their data yet.
+    fn is_stateless(&self, host: Host) -> bool {
+        let outside = self.outside.get(&host);
+        if outside.is_some_and(OutsideFiles::may_have_data) {
+            return false;
+        }
+        outside.is_some_and(OutsideFiles::is_service) || self.disks.values().any(Mirror::holds_files)
     }
 
     /// Returns the disk of a machine, at this true time.

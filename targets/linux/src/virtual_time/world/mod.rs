@@ -12,12 +12,14 @@ use super::places::{self, Places};
 use super::profile::Profile;
 use super::schedule::order::Delays;
 use super::setups::record::Record;
+use super::storage::OutsideFiles;
 use super::trace::launch::Interior;
 use super::trace::node_view::Installation;
 use super::trace::tracee::Tracee;
 use super::trace::tracer::allow_all_descriptors;
 use super::{NEVER, Sandbox, Supervisor};
 use crate::clock::{ClockChange, ClockOffset, ClockShifts};
+use crate::disk::outside::OutsideFile;
 use crate::virtual_time::layout::{Layout, PROGRAM, RUN};
 use crate::virtual_time::requests::{Answer, CONTROLLER, Host, Request, address_of};
 use crate::virtual_time::{Clocks, Output, Program, RESOLUTION, State};
@@ -189,6 +191,12 @@ impl World {
     pub fn differences(&self) -> Vec<String> {
         let list = |names: &BTreeSet<String>| Vec::from_iter(names.iter().cloned()).join(", ");
         self.differences.iter().map(|(what, names)| format!("on {}, {what}", list(names))).collect()
+    }
+
+    /// Returns the files outside the data directories that the run must name.
+    pub fn outside_files(&self) -> Vec<OutsideFile> {
+        let shared = self.shared.borrow();
+        shared.files.outside.values().flat_map(|outside| outside.suspects(&self.layout)).collect()
     }
 
     /// Returns the places of faults whose patterns match no function.
@@ -513,10 +521,21 @@ impl World {
         let log = File::options().append(true).create(true).open(&path);
         let log = log.map_err(|error| format!("cannot open its log: {error}"))?;
 
+        self.follow_files(host, &name, &path);
         let pid = self.start_program(host, (name, path.parent()), command, environment)?;
         let state = self.wake(host);
         (state.log, state.start) = (Some(log), Some((request, number)));
         Ok(Answer::Started(pid))
+    }
+
+    /// Follows what a node that is about to start writes outside its data directory, which is beside `log`.
+    fn follow_files(&mut self, host: Host, name: &str, log: &Path) {
+        let Some(Ok(directory)) = log.parent().map(|own| own.strip_prefix(&self.layout.run)) else { return };
+        let container = self.layout.containers.machines.get(&host);
+        let all = &mut self.shared.borrow_mut().files.outside;
+        let outside =
+            all.entry(host).or_insert_with(|| OutsideFiles::new(name, directory, &self.layout, container));
+        outside.begin_program();
     }
 
     fn send_signal(&mut self, host: Host, signal: i32) {

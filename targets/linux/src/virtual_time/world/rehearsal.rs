@@ -136,6 +136,9 @@ impl World {
         let mut rehearsal = Rehearsal { world, given: Archive::default(), output: Output::default(), begun };
         let Rehearsal { world, given, .. } = &mut rehearsal;
         fs::create_dir_all(&directory)?;
+        if let Ok(below) = setup.directory.strip_prefix(&setup.node_directory) {
+            fs::create_dir_all(directory.join(below))?;
+        }
 
         let command = ["/usr/bin/env".into()].into_iter().chain(setup.command.clone()).collect();
         let node = (self.hosts[host].name.clone(), Some(&*directory));

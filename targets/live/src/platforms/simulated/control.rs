@@ -48,6 +48,8 @@ impl Transport for SimulatedControl {
             DiskRequest::CutPower(tear) => world::Request::CutPower(host, tear),
             // A machine without power stands still, and a failure of a disk itself ends the world.
             DiskRequest::SetOff(_) | DiskRequest::Check => return None,
+            // The answer to a power cut has all that is needed. A further request would change the run.
+            DiskRequest::HoldsFiles => return None,
         };
         Some(request.send().map(|answer| match answer {
             world::Answer::Cut(cut) => DiskAnswer::Cut(cut),

@@ -2,12 +2,12 @@
 
 use super::paths::path_of;
 use super::syncs;
-use crate::disk::internal::{Change, Mirror};
+use crate::disk::internal::{Change, FileId, Mirror};
 use crate::virtual_time::calls::{Call, Outcome, Step, number_of, require};
 use crate::virtual_time::containers::LAYER;
 use crate::virtual_time::schedule::descriptors::{Descriptor, Kind};
 use crate::virtual_time::schedule::thread::Waiting;
-use crate::virtual_time::storage::Stamp;
+use crate::virtual_time::storage::{OutsideFiles, Stamp, Writer};
 use history::internal::Access;
 use std::fs::{self, Metadata};
 use std::io::{self, Seek};
@@ -31,11 +31,28 @@ impl Call<'_> {
 
     /// Records that a file or directory is read.
     pub(in super::super) fn note_access(&mut self, file: &Descriptor) {
+        if let Some(outside) = self.shared.files.outside.get_mut(&self.machine.host) {
+            outside.note_read(file.id, || path_of(&file.file));
+        }
+
         let now = self.file_time();
         let appearances = &mut self.shared.files.appearances;
         if appearances.is_access_due(file.id, now) && file.flags() & libc::O_NOATIME == 0 {
             appearances.set_time(file.id, Stamp::Accessed, now);
         }
+    }
+
+    /// Returns the record of what the node writes outside its disk, unless a power cut reaches this file.
+    pub(super) fn outside_files(&mut self, file: FileId) -> Option<&mut OutsideFiles> {
+        let is_in_layer = self.machine.layers.get(&file.0) == Some(&true);
+        if is_in_layer || self.shared.files.disk_of(file).is_some() {
+            return None;
+        }
+        self.shared.files.outside.get_mut(&self.machine.host)
+    }
+
+    fn writer(&self) -> Writer {
+        if self.thread.leader == self.scheduler.first { Writer::Tribunal } else { Writer::Node }
     }
 
     /// Makes a change by `execute` unless the disk refuses it, and returns the result of that.
@@ -53,8 +70,12 @@ impl Call<'_> {
             range.end = range.start + result;
         }
 
-        let recorded =
-            self.shared.files.record(&change, self.shared.network.now, self.file_time());
+        let writer = self.writer();
+        if let Some(outside) = self.outside_files(change.subjects()[0]) {
+            outside.note_change(&change, writer);
+        }
+
+        let recorded = self.shared.files.record(&change, self.shared.network.now, self.file_time());
         recorded.map(|()| result).map_err(|error| self.give_up("simulate its disk", &error))
     }
 
@@ -134,6 +155,10 @@ pub(in super::super) fn write(call: &mut Call<'_>, write: &FileWrite<'_>) -> Out
     if write.length > 0 && flags & libc::O_ACCMODE != libc::O_RDONLY {
         let now = call.file_time();
         call.shared.files.appearances.modify(write.file.id, now);
+        let writer = call.writer();
+        if let Some(outside) = call.outside_files(write.file.id) {
+            outside.note_write(write.file.id, || path_of(&write.file.file), writer);
+        }
     }
     Ok(Step::Execute)
 }

@@ -2,6 +2,7 @@
 
 use super::paths::path_of;
 use crate::virtual_time::calls::{Call, Outcome, Step};
+use crate::virtual_time::storage::Writer;
 use crate::virtual_time::trace::instructions;
 
 pub fn mmap(
@@ -20,6 +21,12 @@ pub fn mmap(
     let (descriptor, address) = (call.descriptor(number)?, call.execute()?);
     if is_shared {
         call.in_layer(&descriptor, |disk| disk.release_mapped(descriptor.id))?;
+        call.note_access(&descriptor);
+        if access & libc::PROT_WRITE != 0
+            && let Some(outside) = call.outside_files(descriptor.id)
+        {
+            outside.note_write(descriptor.id, || path_of(&descriptor.file), Writer::Mapping);
+        }
     }
 
     if !is_shared {
