@@ -2,6 +2,7 @@
 
 use crate::applications::Project;
 use crate::test_program::{ProgramResult, install_script, json_file};
+use serde_json::json;
 
 const POWER_CUTS: &str =
     r#"[["1s", "crash:lost"], ["1.1s", "repair:crash"], ["2s", "crash:lost"], ["2.1s", "repair:crash"]]"#;
@@ -48,9 +49,9 @@ fn follow_plan(project: &Project, target: &str, code: i32) -> ProgramResult {
 /// Returns whether any fault of the latest run that is no repair was installed.
 fn has_installed(project: &Project) -> bool {
     let verdict = json_file(&project.path("store/latest/verdict.json"));
-    let kinds = verdict["faults"].as_array().expect("a verdict lists its faults");
+    let kinds = verdict["fault_counts"].as_object().expect("a verdict counts its faults");
     assert!(!kinds.is_empty());
-    kinds.iter().any(|kind| kind["installed"].as_u64().expect("it counts them") > 0)
+    kinds.values().any(|counts| counts["installed"] != 0)
 }
 
 #[track_caller]
@@ -116,6 +117,10 @@ fn a_working_directory_on_the_disk_loses_what_was_not_synced() {
         let sound = project(&["state", "syncs"], &more);
         assert_silent(&follow_plan(&sound, target, 0));
         assert!(has_installed(&sound) && !sound.path("state").exists());
+
+        // The disk keeps each replaced file beside the data directory.
+        let replacing = project(&["state", "reopens"], &more);
+        assert_silent(&follow_plan(&replacing, target, 1));
     }
 }
 
@@ -125,6 +130,8 @@ fn data_beside_a_disk_with_other_files_is_named_but_logs_are_not() {
     for habit in ["appends", "reopens"] {
         let mixed = project(&["$HOME/state", "identity", "logs", habit], "");
         assert_names(&follow_plan(&mixed, "sim", 0), "$HOME/state");
+        let listed = json!([{ "node": "n1", "path": "$HOME/state", "is_old": false, "is_read_again": true }]);
+        assert_eq!(json_file(&mixed.path("store/latest/outside-files.json")), listed);
     }
     assert_silent(&follow_plan(&project(&["{{ data }}/state", "syncs", "logs"], ""), "sim", 0));
 }
@@ -174,7 +181,7 @@ fn the_files_of_an_earlier_run_are_named_as_the_cause_of_anomalies() {
     {
         let project = project(&["state", habit], "");
         let test = format!(
-            "test app.toml --on {target} --seed 1 --rate 40 --time-limit 2s --timeout 10s --nemesis none"
+            "test app.toml --on {target} --seed 1 --rate 40 --keys 8 --time-limit 2s --timeout 10s --nemesis none"
         );
         let first = project.expect(0, &test);
         assert!(first.err.contains("{{ home }}/state") && !first.err.contains(OLD), "{}", first.transcript());

@@ -22,6 +22,8 @@ use vm::{Notice, OnInterrupt};
 
 /// The file of a run that says when assertions were written.
 pub const ASSERTION_TIMES: &str = "assertion-times.json";
+/// The file of a run that lists what nodes have written outside their data directories.
+const OUTSIDE_FILES: &str = "outside-files.json";
 /// How often the progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// The real time in which an interrupted test must end. Programs that spin can make a virtual second take minutes.
@@ -233,9 +235,7 @@ impl Guest for Loaded {
             notify(Notice::Warning(&format!("this run may not repeat exactly: {why}; runs on --on vm do")));
         }
         world.differences().iter().for_each(|difference| notify(Notice::Warning(difference)));
-        for warning in linux::disk::outside::warnings(&world.outside_files()) {
-            notify(Notice::Warning(&warning));
-        }
+        report_outside_files(&world, &self.layout.run, notify).map_err(failed)?;
         compose::restarts(&self.layout.containers, &self.layout.run)
             .for_each(|it| notify(Notice::Warning(&it)));
         let times =
@@ -257,6 +257,19 @@ impl Guest for Loaded {
         last_lines.lines().for_each(|line| notify(Notice::Output(line)));
         Ok(())
     }
+}
+
+/// Warns of the files that nodes have written outside their data directories, and lists them in the run.
+fn report_outside_files(world: &World, run: &Path, notify: &mut dyn FnMut(Notice<'_>)) -> Result<(), String> {
+    let files = world.outside_files();
+    if files.is_empty() {
+        return Ok(());
+    }
+    for warning in linux::disk::outside::warnings(&files) {
+        notify(Notice::Warning(&warning));
+    }
+    let list = serde_json::to_string(&files).map_err(|why| format!("{OUTSIDE_FILES}: {why}"))?;
+    std::fs::write(run.join(OUTSIDE_FILES), list).map_err(|why| format!("{OUTSIDE_FILES}: {why}"))
 }
 
 /// Passes on the complete lines of what the controller has printed.

@@ -7,7 +7,7 @@ connection = None
 
 
 def count():
-    global connection  # noqa: PLW0603
+    global connection
     if connection is None:
         connection = socket.create_connection(("db", 6379), timeout=2)
     try:

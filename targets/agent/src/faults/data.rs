@@ -116,7 +116,7 @@ impl DataDirectory {
                 let before = self.size();
                 disk::restore(&self.0.with_file_name(COPY), &self.0).map_err(describe)?;
                 let now = self.size();
-                if before == 0 && now == 0 {
+                if before == 0 && now == 0 && !disk::outside::holds_files(&self.0) {
                     return Err("the node has no data to roll back".to_owned());
                 }
                 Ok(format!(

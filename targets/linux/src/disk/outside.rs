@@ -33,6 +33,8 @@ pub struct OutsideFile {
     pub path: PathBuf,
     /// Whether it existed before the run.
     pub is_old: bool,
+    /// Whether the node has read it again after a restart. Only the simulator sees that.
+    pub is_read_again: bool,
 }
 
 /// What a power cut had of a node to act on.
@@ -179,7 +181,7 @@ mod tests {
     use super::*;
 
     fn file(node: Option<&str>, path: &str, is_old: bool) -> OutsideFile {
-        OutsideFile { node: node.map(str::to_owned), path: path.into(), is_old }
+        OutsideFile { node: node.map(str::to_owned), path: path.into(), is_old, is_read_again: false }
     }
 
     #[test]

@@ -7,7 +7,17 @@ import struct
 import time
 from pathlib import Path
 
-from raw import AT_EMPTY_PATH, AT_FDCWD, call, packed, room, text, timespec, timeval, vector
+from raw import (
+    AT_EMPTY_PATH,
+    AT_FDCWD,
+    call,
+    packed,
+    room,
+    text,
+    timespec,
+    timeval,
+    vector,
+)
 from runner import IS_SIMULATED, main, program
 
 AT_SYMLINK_NOFOLLOW, AT_SYMLINK_FOLLOW = 0x100, 0x400

@@ -65,7 +65,8 @@ impl Snapshot {
         for path in changed.keys().filter(|path| !of_others.contains(*path)) {
             let shown = labelled(path, &[(&self.home, DEFINITION_LABEL)]);
             if may_hold_data(&shown) {
-                files.push(OutsideFile { node: None, path: shown, is_old: self.modified.contains_key(path) });
+                let is_old = self.modified.contains_key(path);
+                files.push(OutsideFile { node: None, path: shown, is_old, is_read_again: false });
             }
         }
         files
@@ -95,7 +96,12 @@ mod tests {
         }
         let _output = fs::File::create(home.path().join("output.txt")).unwrap();
         let expected = [("{{ home }}/old.db", true), ("{{ home }}/raft/wal", false)];
-        let expected = expected.map(|(path, is_old)| OutsideFile { node: None, path: path.into(), is_old });
+        let expected = expected.map(|(path, is_old)| OutsideFile {
+            node: None,
+            path: path.into(),
+            is_old,
+            is_read_again: false,
+        });
         assert_eq!(snapshot.changed_files(), expected);
     }
 }

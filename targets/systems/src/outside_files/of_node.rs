@@ -20,13 +20,14 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 /// How many files are reported, which is more than a warning names.
 const MOST_FILES: usize = 20;
 /// What Tribunal itself writes into the directory of a node.
-const OWN_FILES: [&str; 14] = [
+const OWN_FILES: [&str; 15] = [
     "assertions",
     "before-damage",
     "before-rollback",
     cluster::CLIENT_LOG,
     cluster::HOSTS_FILE,
     cluster::RESOLVER_FILE,
+    "data.removed",
     "etc-hostname",
     "joins",
     "log.sizes",
@@ -133,6 +134,7 @@ impl Search {
             node: Some(self.variables.node.name.clone()),
             path: self.shown(path),
             is_old: created.is_some() && created < self.run_begun,
+            is_read_again: false,
         }
     }
 }

@@ -2,8 +2,9 @@
 
 use crate::description::sections::Process;
 use crate::variables::Variables;
+use std::borrow::Cow;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The endings of files that an interpreter runs.
 const SCRIPTS: [&str; 15] =
@@ -13,10 +14,10 @@ const SCRIPTS: [&str; 15] =
 ///
 /// # Errors
 /// If `directory` is not a valid template.
-pub fn of(process: &Process, variables: &Variables) -> Result<PathBuf, String> {
+pub fn of<'v>(process: &Process, variables: &'v Variables) -> Result<Cow<'v, Path>, String> {
     match &process.directory {
-        Some(directory) => Ok(variables.home.join(variables.render(directory)?)),
-        None => Ok(variables.home.clone()),
+        Some(directory) => Ok(Cow::Owned(variables.home.join(variables.render(directory)?))),
+        None => Ok(Cow::Borrowed(&variables.home)),
     }
 }
 

@@ -259,6 +259,7 @@ impl OutsideFiles {
                     node: Some(self.node.clone()),
                     path: shown,
                     is_old: written.is_old,
+                    is_read_again: written.is_read_again,
                 });
             }
         }
