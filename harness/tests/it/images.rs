@@ -298,24 +298,40 @@ fn the_files_of_simulated_containers_keep_their_times_across_a_restart() {
 }
 
 #[test]
+#[ignore = "real: needs root, Docker, Compose and Redis"]
+fn power_cuts_of_simulated_containers_count_unless_their_files_are_in_a_shared_volume() {
+    let Services(project) = &Services::with_image_of(OF_STORE);
+    project.write("plan.json", r#"[["1s", "crash:db"], ["2s", "repair:crash"]]"#);
+    for (persists, code) in [("no", 0), ("yes", 2)] {
+        let text = format!(
+            "volumes: {{both: {{}}}}\nservices:
+              db: {{image: $IMAGE, ports: ['6379:6379'], volumes: ['both:/data'],
+                command: redis-server --protected-mode no --dir /data --appendonly {persists}}}
+              backup: {{image: $IMAGE, volumes: ['both:/data'], command: sleep 999}}"
+        );
+        project.write("shared.yaml", &text);
+        let options = "--on sim --seed 1 --time-limit 4s --plan plan.json --expect recovery";
+        let ended =
+            project.expect(code, &format!("test --compose shared.yaml {options} -- redis-cli set a b"));
+        assert_eq!(ended.out.contains("had nothing to act on"), code == 2, "{}", ended.transcript());
+    }
+}
+
+#[test]
 #[ignore = "soak: needs gunicorn"]
 fn soak_simulated_containers_with_gunicorn_stay_broken_as_those_of_an_engine_do() {
     let services @ Services(project) = &Services::with_image_of(OF_GUNICORN);
     project.write("plan.json", r#"[["1s", "kill:db"], ["2s", "repair:kill"]]"#);
-    let test = |target: &str| {
-        format!(
-            "test --compose orders.yaml --on {target} --seed 1 --time-limit 4s --plan plan.json --expect recovery \
-             -- curl --fail --silent --max-time 5 http://127.0.0.1:18000"
-        )
-    };
+    let options = "--compose orders.yaml --seed 1 --time-limit 4s --plan plan.json --expect recovery \
+                   -- curl --fail --silent --max-time 5 http://127.0.0.1:18000";
 
     for target in ["sim", "docker"] {
-        let broken = project.expect(1, &test(target)).out;
+        let broken = project.expect(1, &format!("test --on {target} {options}")).out;
         assert!(broken.contains("still broken after the repair"), "{broken}");
         services.shell("! grep -r 'WORKER TIMEOUT' store/latest/nodes/");
     }
     services.shell("echo RECONNECTS=yes >>.env");
     for target in ["sim", "docker"] {
-        project.expect(0, &test(target));
+        project.expect(0, &format!("test --on {target} {options}"));
     }
 }

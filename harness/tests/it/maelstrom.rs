@@ -204,6 +204,14 @@ fn each_fault_of_disks_passes_a_sound_node_and_finds_a_planted_bug() {
 }
 
 #[test]
+#[ignore = "real: needs ptrace"]
+fn a_power_cut_of_nodes_without_files_is_doubtful() {
+    let project = Project::of_script(&format!("#!/bin/sh\n{SHELL_ECHO}"));
+    let line = "maelstrom test -w echo --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
+    project.expect(2, &format!("{line} --nemesis-interval 1 --nemesis crash"), &["had nothing to act on"]);
+}
+
+#[test]
 #[ignore = "real: needs Python and ptrace"]
 fn a_lost_broadcast_shrinks_to_the_broadcast_and_its_reads() {
     let project = Project::of_script(include_str!("maelstrom/gossip.py"));

@@ -195,11 +195,12 @@ fn the_files_of_an_earlier_run_are_named_as_the_cause_of_anomalies() {
     }
 }
 
+fn define(start: &str, directory: &str) -> String {
+    format!("name = 'a'\nnodes = 1\n[[process]]\nname = 'a'\nstart = {start}\ndirectory = '{directory}'")
+}
+
 #[test]
 fn a_process_with_a_working_directory_finds_its_program_and_gets_advice_for_other_files() {
-    let define = |start: &str, directory: &str| {
-        format!("name = 'a'\nnodes = 1\n[[process]]\nname = 'a'\nstart = {start}\ndirectory = '{directory}'")
-    };
     let test = "test app.toml --on local --nemesis none --time-limit 1s --keep-data -- true";
     let project = Project::votes(&define("['./server', 'a.conf']", "{{ data }}"));
     install_script("#!/bin/sh -e\ncat \"$1\" >copy\nexec sleep 999\n", &project.path("server"));

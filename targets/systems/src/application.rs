@@ -96,6 +96,10 @@ struct Placement {
 }
 
 impl Placement {
+    fn of(process: &Process) -> Placement {
+        Placement { role: process.role.as_deref().map(str::to_owned), after: process.after.clone() }
+    }
+
     fn runs_in(&self, role: Option<&str>) -> bool {
         self.role.is_none() || self.role.as_deref() == role
     }
@@ -121,8 +125,6 @@ impl Application {
             );
         }
 
-        let placement =
-            |process: &Process| Placement { role: process.role.clone(), after: process.after.clone() };
         let mut application = Application {
             roles: roles(definition)?,
             has_client: definition.written.contains("client"),
@@ -142,7 +144,7 @@ impl Application {
             simulated_image: definition.image.clone().filter(|_| cluster.simulate_image),
             client_roles: Vec::new(),
             leader_roles: Vec::new(),
-            placements: processes.iter().map(placement).collect(),
+            placements: processes.iter().map(Placement::of).collect(),
             has_assertions: definition.checks.iter().any(|check| check.assertions),
         };
 

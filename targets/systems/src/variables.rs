@@ -373,8 +373,11 @@ impl Variables {
             _ => {}
         }
         let commands = [setup, start, restart].into_iter().flatten().chain(unit);
-        let mut texts = commands.chain(env.values()).chain(files.values()).chain(user).chain(directory);
+        let mut texts = commands.chain(env.values()).chain(files.values()).chain(user);
         texts.try_for_each(|text| self.render_all(std::slice::from_ref(text)).map(drop))?;
+        if let Some(directory) = directory {
+            self.render(directory)?;
+        }
         ready.as_ref().map_or(Ok(()), |probe| probe.validate(self).map_err(|why| format!("ready: {why}")))
     }
 }

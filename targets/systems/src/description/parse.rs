@@ -110,7 +110,7 @@ impl Description {
             let port = endpoint.filter(|(served, _)| *served == role);
             Process {
                 name: role.clone(),
-                role: Some(role.clone()),
+                role: Some(role.as_str().into()),
                 start: vec![key.to_owned()],
                 ports: BTreeMap::from_iter(port.map(|(_, number)| (SERVICE_PORT.to_owned(), number))),
                 ..Process::default()

@@ -48,16 +48,16 @@ pub struct Process {
     pub ready: Option<Probe>,
     /// The working directory of its commands; `None` for the directory of the definition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) directory: Option<String>,
+    pub(crate) directory: Option<Box<str>>,
     /// The role whose nodes run the process; `None` for all nodes.
     #[serde(default, skip_serializing)]
-    pub(crate) role: Option<String>,
+    pub(crate) role: Option<Box<str>>,
     /// The roles that must be ready before it starts.
     #[serde(default, skip_serializing)]
     pub(crate) after: Vec<String>,
     /// The shipped definition from which it is taken.
     #[serde(default, skip_serializing, rename = "use", deserialize_with = "typed::optional_name")]
-    pub(crate) shipped: Option<String>,
+    pub(crate) shipped: Option<Box<str>>,
 }
 
 impl Process {

@@ -77,22 +77,23 @@ impl Snapshot {
 mod tests {
     use super::*;
 
+    fn write(home: &Path, name: &str) {
+        let path = home.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, name).unwrap();
+    }
+
     #[test]
     fn new_and_changed_files_are_found_but_not_those_of_tools() {
         let home = tempfile::tempdir().unwrap();
-        let write = |name: &str| {
-            let path = home.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, name).unwrap();
-        };
-        write("server.py");
+        write(home.path(), "server.py");
         fs::File::create(home.path().join("old.db")).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
         let snapshot = Snapshot::of(home.path());
         assert_eq!(snapshot.changed_files(), []);
 
         for name in ["old.db", "raft/wal", "__pycache__/a.pyc", ".git/index", "target/a", "runs/1/test.json"]
         {
-            write(name);
+            write(home.path(), name);
         }
         let _output = fs::File::create(home.path().join("output.txt")).unwrap();
         let expected = [("{{ home }}/old.db", true), ("{{ home }}/raft/wal", false)];

@@ -20,7 +20,8 @@ pub struct Files {
     pub assertions: super::assertions::Assertions,
     /// What each node has written outside its data directory.
     pub outside: BTreeMap<Host, OutsideFiles>,
-    /// The appearances of the deleted files of each disk, which a power cut may bring back, by their numbers there.
+    /// The appearances of the deleted files of each disk, by their numbers there. A power cut may bring
+    /// these files back.
     deleted: BTreeMap<Host, BTreeMap<u64, Appearance>>,
     /// Draws how long syncs take.
     pub rng: Rng,
