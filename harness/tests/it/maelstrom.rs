@@ -208,7 +208,9 @@ fn each_fault_of_disks_passes_a_sound_node_and_finds_a_planted_bug() {
 fn a_power_cut_of_nodes_without_files_is_doubtful() {
     let project = Project::of_script(&format!("#!/bin/sh\n{SHELL_ECHO}"));
     let line = "maelstrom test -w echo --bin node --node-count 2 --rate 20 --time-limit 4 --seed 1";
-    project.expect(2, &format!("{line} --nemesis-interval 1 --nemesis crash"), &["had nothing to act on"]);
+    // A node that is down sends no echo, which this workload does not allow.
+    let expected = ["had nothing to act on", "crash was planned, but never confirmed"];
+    project.expect(1, &format!("{line} --nemesis-interval 1 --nemesis crash"), &expected);
 }
 
 #[test]

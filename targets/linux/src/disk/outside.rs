@@ -83,9 +83,7 @@ impl Reach {
         let cause =
             format!("the power cut had nothing to act on, because {nodes} had no file in the data directory");
         if outside.is_empty() {
-            return Some(format!(
-                "{cause} (keep the data in {{{{ data }}}}, or use kill for a system without files)"
-            ));
+            return Some(format!("{cause} (keep the data there, or use kill for a system without files)"));
         }
         Some(format!("{cause}, and wrote {} instead ({REMEDY})", list(outside)))
     }
@@ -160,7 +158,8 @@ pub fn warnings(files: &[OutsideFile]) -> Vec<String> {
     if !unattributed.is_empty() {
         warnings.push(format!(
             "files in the directory of the definition changed during the run: {}. If a node wrote them, no \
-             fault has tested them, and the next run finds them; {REMEDY}",
+             fault has tested them, and the next run finds them; {REMEDY}. Otherwise `shared` in [cluster] \
+             ends this warning",
             list(unattributed)
         ));
     }
