@@ -136,6 +136,7 @@ pub use verdict::{Anomaly, Report, Verdict};
 /// What Tribunal's crates share about checkers. It may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::explanation::hints::blame_old_data;
     pub use crate::run::log_pattern::forbidden_line;
     pub use crate::run::unexpected_exits::{FAILED_SECOND_START, message_of_exit};
 

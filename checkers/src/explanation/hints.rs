@@ -69,6 +69,13 @@ pub(crate) fn initial(value: Value) -> String {
     )
 }
 
+/// Replaces the hint to use `--initial` in an explanation. In a run of Tribunal, each register begins empty.
+pub fn blame_old_data(story: &mut String) {
+    let Some(start) = story.find("if registers hold ") else { return };
+    let Some(length) = story[start..].find('.') else { return };
+    story.replace_range(start..start + length, "the nodes may have begun with the data of an earlier run");
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

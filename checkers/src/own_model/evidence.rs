@@ -1,5 +1,6 @@
 //! Sorts the events of a history into spaces.
 
+use super::effects::Effects;
 use super::fields::Difference;
 use super::noise::Noise;
 use super::space::{Look, are_alike};
@@ -24,9 +25,13 @@ pub struct Evidence {
     awaits_results: [bool; 2],
     /// The space for which that fault is meant.
     interrupted: Option<String>,
+    /// How the last request has ended, if it got no answer or only one such as 503.
+    pub(super) last_silence: Option<String>,
     pub(super) noise: Noise,
     /// For each write: the reads and the fields that it has changed.
     changes: BTreeMap<String, BTreeSet<(String, String)>>,
+    /// For each write: what a comparison of two spaces can show of these changes.
+    pub(super) effects: BTreeMap<String, Effects>,
     /// The fields that a write has changed by one, without supplying the new number.
     counts_kept: BTreeSet<(String, String)>,
     /// The spaces of each trial.
@@ -146,6 +151,11 @@ impl Evidence {
             Some(Answer { status, body, .. }) => count.last_refusal = format!("status {status} {body}"),
             None => count.last_refusal = outcome.to_string(),
         }
+        self.last_silence = match (&answer, Answer::of_any_status(outcome)) {
+            (Some(_), _) => None,
+            (None, Some(Answer { status, body, .. })) => Some(format!("status {status} {body}")),
+            (None, None) => Some(outcome.to_string()),
+        };
 
         let Request { step, role, space: name, .. } = request;
         let write = answer.map(|answer| Write { step, node, answer, event });
@@ -153,6 +163,7 @@ impl Evidence {
             return self.logins.extend(write.filter(|_| role == Role::Login).map(|it| (it.step.id, it)));
         };
         match (role, write.filter(|_| is_calm)) {
+            (Role::Login, login) => space.logins.extend(login),
             (Role::Read { of, wait, is_at_rest }, Some(mut read)) => {
                 read.answer =
                     Answer { body: space.with_symbols(&read.answer.body), cookie: None, ..read.answer };
@@ -203,6 +214,9 @@ impl Evidence {
             self.counts_kept.extend(counts.map(|it| (write.step.operation.clone(), it.path)));
             let changes = self.last_changes(space);
             self.changes.entry(write.step.operation.clone()).or_default().extend(changes);
+
+            let effects = Effects::of_last_write(self, space);
+            self.effects.entry(write.step.operation.clone()).or_default().add(effects);
         }
     }
 
@@ -211,7 +225,7 @@ impl Evidence {
         self.counts_kept.iter().any(|(write, path)| write == operation && !self.noise.is_volatile(path))
     }
 
-    fn last_differences(&self, space: &Space) -> Vec<Difference> {
+    pub(super) fn last_differences(&self, space: &Space) -> Vec<Difference> {
         let looks = space.before.as_ref().zip(space.looks.last());
         looks.map(|(before, after)| self.compare((space, after), (space, before))).unwrap_or_default()
     }

@@ -24,6 +24,11 @@ pub struct Difference {
 }
 
 impl Difference {
+    /// Returns whether only times differ. Two spaces never have the same times.
+    pub fn is_of_times(&self) -> bool {
+        self.values.iter().flatten().all(|value| value == "null" || is_time(value))
+    }
+
     /// Returns whether a number has grown or shrunk by one.
     pub fn is_step(&self) -> bool {
         let [one, other] = self
@@ -69,6 +74,26 @@ fn is_time(text: &str) -> bool {
     is_count || (text.starts_with("20") || text.ends_with("GMT")) && TIME.is_match(text)
 }
 
+/// Returns the numbers in a text that is no JSON, each under the word before it, as in `count='2'`.
+fn labelled_numbers(text: &str) -> BTreeMap<&str, Vec<&str>> {
+    let mut numbers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut label = "number";
+    for word in text.split(|character: char| !character.is_alphanumeric() && !"-_.:".contains(character)) {
+        let word = word.trim_matches(['.', ':']);
+        let is_label = word.chars().all(|character| character.is_alphabetic() || character == '_');
+        if is_label && !word.is_empty() {
+            label = word;
+        } else if word.parse::<f64>().is_ok() {
+            numbers.entry(label).or_default().push(word);
+        }
+    }
+    numbers
+}
+
+fn body_of(read: &Read) -> Json {
+    serde_json::from_str(&read.answer.body).unwrap_or_else(|_| Json::from(&*read.answer.body))
+}
+
 fn hash(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
@@ -96,6 +121,13 @@ impl Comparison<'_> {
         all
     }
 
+    /// Returns the paths of the fields in the answer to a read, except for the ignored ones.
+    pub fn fields(&self, read: &Read) -> Vec<String> {
+        let mut values = Some(Values::new());
+        self.walk(&body_of(read), &mut format!("{} ", read.step.operation), &mut values);
+        values.unwrap_or_default().into_keys().collect()
+    }
+
     fn of_reads(&self, reads: [&Read; 2]) -> Vec<(String, [Vec<String>; 2])> {
         let mut root = format!("{} ", reads[0].step.operation);
         if reads[0].answer.status != reads[1].answer.status {
@@ -105,8 +137,7 @@ impl Comparison<'_> {
             return Vec::new();
         }
 
-        let bodies = reads
-            .map(|it| serde_json::from_str(&it.answer.body).unwrap_or_else(|_| Json::from(&*it.answer.body)));
+        let bodies = reads.map(body_of);
         if self.walk(&bodies[0], &mut root, &mut None) == self.walk(&bodies[1], &mut root, &mut None) {
             return Vec::new();
         }
@@ -133,7 +164,9 @@ impl Comparison<'_> {
 
     /// Returns a hash of all that counts in a value, and adds its fields to `values` if these are wanted.
     fn walk(&self, value: &Json, path: &mut String, values: &mut Option<Values>) -> u64 {
-        let (length, mut sum) = (path.len(), 0_u64);
+        let length = path.len();
+        let is_masked_answer = path.ends_with(' ') && self.masks.contains(path);
+        let mut sum = 0_u64;
         let mut add = |parts: [&str; 2], part: &Json| {
             path.extend(parts);
             let is_it =
@@ -161,6 +194,15 @@ impl Comparison<'_> {
                     }
                 }
                 "an object".to_owned()
+            }
+            // One generated id must not hide all numbers of an answer that is no JSON.
+            Json::String(whole) if is_masked_answer => {
+                for (label, numbers) in labelled_numbers(whole) {
+                    for number in numbers {
+                        add([".", label], &Json::from(number));
+                    }
+                }
+                self.leaf(value, path)
             }
             leaf => self.leaf(leaf, path),
         };

@@ -7,19 +7,22 @@
 //! The workload and the checker build the same [`Evidence`] from the history. A difference is only a suspicion as long as its
 //! [`Assessment`] names further requests, which the workload then makes.
 
+mod effects;
 mod evidence;
 mod explanation;
 mod fields;
 mod noise;
 pub mod pairs;
 mod record;
+pub mod recovery;
 mod report;
 pub mod rest;
 mod space;
 
+pub use effects::compared_fields;
 pub use evidence::Evidence;
 pub use record::{Answer, Interruption, Outline, Request, Role, SPACE, Sent, Step, Wait, replace_symbols};
-pub use report::{NAME, OwnModel};
+pub use report::{COMPARED_ACROSS, NAME, NOT_COMPARED, NOT_RECOVERED, OwnModel, RECOVERED, REMARKS};
 pub use space::{Space, Write};
 
 use history::NodeId;

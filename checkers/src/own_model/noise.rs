@@ -19,6 +19,22 @@ pub struct Noise {
 }
 
 impl Noise {
+    /// Masks the fields in which two equal executions differ.
+    fn mask(&mut self, differences: &[Difference]) {
+        // A field of a list with another length may differ only because of that.
+        let mut lists = BTreeSet::new();
+        for difference in differences {
+            if difference.values.iter().flatten().any(|value| value.starts_with("a list of ")) {
+                lists.insert(difference.path.clone());
+            }
+        }
+        for Difference { path, values, .. } in differences {
+            if values[0].len() == values[1].len() && !is_within(&lists, path) {
+                self.masks.insert(path.clone());
+            }
+        }
+    }
+
     pub fn may_explain(&self, difference: &Difference) -> bool {
         is_within(&self.unsteady, &difference.path) || self.is_volatile(&difference.path)
     }
@@ -53,18 +69,16 @@ impl Evidence {
             return self.noise.volatile.extend(changes.into_iter().map(|it| it.path));
         }
 
-        // A field of a list with another length may differ only because of that.
-        let differences = self.differences_from_equal(name);
-        let is_list = |it: &&Difference| it.values.iter().flatten().any(|it| it.starts_with("a list of "));
-        let lists = BTreeSet::from_iter(differences.iter().filter(is_list).map(|it| it.path.clone()));
-        let maskable = differences
-            .iter()
-            .filter(|it| it.values[0].len() == it.values[1].len() && !is_within(&lists, &it.path));
-        self.noise.masks.extend(maskable.map(|it| it.path.clone()));
-        if !differences.is_empty() {
-            let left = self.differences_from_equal(name);
-            self.noise.unsteady.extend(left.into_iter().map(|it| it.path));
+        // The mask of a whole answer uncovers the numbers in it, which may need masks too.
+        for _ in 0..2 {
+            let differences = self.differences_from_equal(name);
+            if differences.is_empty() {
+                return;
+            }
+            self.noise.mask(&differences);
         }
+        let left = self.differences_from_equal(name);
+        self.noise.unsteady.extend(left.into_iter().map(|difference| difference.path));
     }
 
     /// Compares a serial space with another one that has had the same writes.

@@ -159,13 +159,18 @@ impl Answer {
         Answer::of_any_status(outcome).filter(|it| !matches!(it.status, 429 | 502..=504))
     }
 
-    pub(super) fn of_any_status(outcome: &Outcome) -> Option<Answer> {
+    pub fn of_any_status(outcome: &Outcome) -> Option<Answer> {
         let Outcome::Ok(reply) = outcome else { return None };
         serde_json::from_str(&reply.own_text()?).ok()
     }
 
     pub fn is_success(&self) -> bool {
         matches!(self.status, 200..=299 | 302..=304)
+    }
+
+    /// Returns whether the server may want a login. A web page does that by a redirect.
+    pub fn may_want_login(&self) -> bool {
+        matches!(self.status, 401 | 302 | 303 | 307)
     }
 }
 

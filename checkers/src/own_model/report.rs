@@ -1,7 +1,8 @@
 //! The verdict of a run, with all that it could not test.
 
 use super::explanation::excerpt;
-use super::{Assessment, Evidence, pairs, rest};
+use super::rest::AtRest;
+use super::{Assessment, Evidence, Outline, pairs, recovery, rest};
 use crate::{Anomaly, Budget, Checker, Report};
 use history::History;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +10,15 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const NAME: &str = "own-model";
 
 /// The names of the measures that limit what the verdict means.
-const REMARKS: [&str; 8] =
+pub const REMARKS: [&str; 8] =
     ["tested", "failing", "left out", "unobserved", "masked", "unsteady", "ignored", "suspected"];
+
+/// The names of the measures from which the claims about faults are decided. The first has `KIND: COUNT`, for each kind of fault
+/// that can affect data, and the others have the evidence or what is missing.
+pub const COMPARED_ACROSS: &str = "spaces compared across";
+pub const NOT_COMPARED: &str = "not compared across faults";
+pub const RECOVERED: &str = "recovered";
+pub const NOT_RECOVERED: &str = "not recovered";
 
 /// The smallest number of comparisons for a valid verdict.
 const FEWEST: usize = 10;
@@ -74,8 +82,8 @@ impl Checker for OwnModel {
                     .count(assessment);
             }
         }
-        let (assessments, of_process) = rest::assess_all(&evidence);
-        for assessment in assessments {
+        let mut rest = rest::assess_all(&evidence);
+        for assessment in std::mem::take(&mut rest.assessments) {
             at_rest.count(assessment);
         }
 
@@ -116,8 +124,26 @@ impl Checker for OwnModel {
 
         let reason = if undecided > 0 { " because of faults, timeouts or noise" } else { "" };
         let tested = format!("{summary}; {undecided} undecided{reason}");
-        report.measures = remarks(&evidence, &tested, &of_process, suspected);
-        report
+        report.measures = remarks(&evidence, &tested, &rest.of_process, suspected);
+        with_measures_of_faults(report, &evidence, &rest)
+    }
+}
+
+fn with_measures_of_faults(mut report: Report, evidence: &Evidence, rest: &AtRest) -> Report {
+    let kinds: BTreeSet<&String> = evidence.faults.iter().map(|(_, _, kind)| kind).collect();
+    if kinds.is_empty() {
+        return report;
+    }
+    for kind in kinds {
+        let count = rest.across.get(kind).copied().unwrap_or(0);
+        report = report.measure(COMPARED_ACROSS, format!("{kind}: {count}"));
+    }
+    if let Some(why) = &rest.obstacle {
+        report = report.measure(NOT_COMPARED, why);
+    }
+    match recovery::assess(evidence, &rest.of_process) {
+        Ok(shown) => report.measure(RECOVERED, shown),
+        Err(why) => report.measure(NOT_RECOVERED, why),
     }
 }
 
@@ -137,7 +163,7 @@ fn remarks(
         vec![format!("{tested}{writes}").trim_start_matches("; ").to_owned()],
         failing(evidence),
         left_out(&evidence.outline.skipped),
-        unobserved(evidence).map(|it| format!("{it} has changed none of the reads")).collect(),
+        unobserved(evidence),
         [
             vec![format!("in all reads: times, the order of lists{counters}")],
             by_read(&(&(&noise.masks | &noise.volatile) | of_process)),
@@ -152,28 +178,55 @@ fn remarks(
 }
 
 fn why_too_little(evidence: &Evidence, decided: usize, undecided: usize) -> Option<String> {
-    let (writes, reads) = (&evidence.outline.writes, &evidence.outline.reads);
-    let succeeded = |names: &[String]| {
-        names.iter().filter(|it| evidence.counts.get(*it).is_some_and(|it| it.has_succeeded)).count()
-    };
-    let tested = succeeded(writes).saturating_sub(unobserved(evidence).count());
-    Some(match () {
-        () if evidence.outline.error.is_some() => return evidence.outline.error.clone(),
-        () if !reads.is_empty() && succeeded(reads) == 0 => "no read has succeeded".to_owned(),
-        () if 2 * tested < writes.len() => {
-            format!(
-                "only {tested} of {} writes have succeeded and changed a read; add `values` or reads, or exclude the others",
-                writes.len()
-            )
-        }
-        () if decided < FEWEST => {
-            format!("only {decided} comparisons have a result; raise --time-limit, or use fewer faults")
-        }
-        () if decided < undecided => {
-            format!("{undecided} comparisons have no result; exclude the unsteady reads, or use fewer faults")
-        }
-        () => return None,
-    })
+    let Outline { reads, error, .. } = &evidence.outline;
+    if error.is_some() {
+        return error.clone();
+    }
+    if !reads.is_empty() && !reads.iter().any(|read| has_succeeded(evidence, read)) {
+        return Some("no read has succeeded".to_owned());
+    }
+    if let Some(why) = why_too_few_writes(evidence) {
+        return Some(format!("{why}; add `values` or reads, or exclude the others"));
+    }
+    if decided < FEWEST {
+        return Some(format!(
+            "only {decided} comparisons have a result; raise --time-limit, or use fewer faults"
+        ));
+    }
+    if decided < undecided {
+        return Some(format!(
+            "{undecided} comparisons have no result; exclude the unsteady reads, or use fewer faults"
+        ));
+    }
+    None
+}
+
+fn why_too_few_writes(evidence: &Evidence) -> Option<String> {
+    let Outline { writes, skipped, .. } = &evidence.outline;
+    let is_tested =
+        |write: &&String| has_succeeded(evidence, write) && why_unobserved(evidence, write).is_none();
+    let tested = writes.iter().filter(is_tested).count();
+
+    // Redis has hundreds of commands, some of which Tribunal must not send, and a run draws only some of the others.
+    let is_redis = writes.iter().all(|write| !write.contains('/'));
+    let left_out = skipped.keys().filter(|name| !is_redis && !name.starts_with("GET ")).count();
+    let all = writes.len() + left_out;
+    let is_enough = if is_redis { 2 * tested >= all } else { 4 * tested >= 3 * all };
+    if !is_enough {
+        return Some(format!("only {tested} of {all} writes have succeeded and changed a read"));
+    }
+
+    // Two creations do not meet in one object, so they leave most races untested.
+    let mut updates = writes.iter().filter(|write| write.replace("{space}", "").contains('{')).peekable();
+    let first = updates.peek().copied()?;
+    if updates.any(|write| is_tested(&write)) {
+        return None;
+    }
+    Some(format!("no write to an existing object, such as {first}, has succeeded and changed a read"))
+}
+
+fn has_succeeded(evidence: &Evidence, operation: &str) -> bool {
+    evidence.counts.get(operation).is_some_and(|count| count.has_succeeded)
 }
 
 /// Describes the operations that have never succeeded.
@@ -193,8 +246,20 @@ fn left_out(skipped: &BTreeMap<String, String>) -> Vec<String> {
     BTreeSet::from_iter(skipped.values()).into_iter().map(|why| format!("{}: {why}", names(why))).collect()
 }
 
-fn unobserved(evidence: &Evidence) -> impl Iterator<Item = &String> {
-    evidence.outline.writes.iter().filter(|it| evidence.footprint(it).is_some_and(|it| it.is_empty()))
+/// Describes the writes whose effects are not compared.
+fn unobserved(evidence: &Evidence) -> Vec<String> {
+    let writes = evidence.outline.writes.iter();
+    writes.filter_map(|write| Some(format!("{write} {}", why_unobserved(evidence, write)?))).collect()
+}
+
+fn why_unobserved(evidence: &Evidence, write: &str) -> Option<&'static str> {
+    if evidence.footprint(write)?.is_empty() {
+        Some("has changed none of the reads")
+    } else if evidence.effects.get(write)?.are_compared(&evidence.noise) {
+        None
+    } else {
+        Some("has changed only fields that are masked or unsteady")
+    }
 }
 
 /// Returns a line for each read, with its fields among these paths.

@@ -12,11 +12,13 @@ fn later_looks<'e>(evidence: &Evidence, space: &'e Space) -> Vec<(&'e Look, Vec<
     let mut last = BTreeMap::from_iter(space.looks.iter().map(|it| ((it.epoch, it.node), it)));
     last.remove(&(first.epoch, first.node));
 
-    // A session need not outlast a restart.
-    let is_logged_out = |look: &Look, it: &Difference| look.reads[it.read].answer.status == 401;
     let compared = last.into_values().map(|look| {
         let mut differences = evidence.compare((space, look), (space, first));
-        differences.retain(|it| !evidence.noise.is_volatile(&it.path) && !is_logged_out(look, it));
+        differences.retain(|difference| {
+            // A session need not outlast a restart, so such a read neither agrees nor differs.
+            let read = &look.reads[difference.read];
+            !evidence.noise.is_volatile(&difference.path) && !space.is_logged_out(&read.step, &read.answer)
+        });
         (look, differences)
     });
     compared.collect()
@@ -48,47 +50,133 @@ pub fn awaits_fault(evidence: &Evidence, space: &Space) -> bool {
     space.epoch == evidence.epoch && !space.is_spoiled
 }
 
-/// Assesses each comparison of each space. Also returns the fields that describe a process and not its data, such as the time of its
-/// start: they change from one value to another, and these are the same in all spaces.
-pub(super) fn assess_all(evidence: &Evidence) -> (Vec<Assessment>, BTreeSet<String>) {
-    let spaces = evidence.spaces.values().filter(|it| it.is_at_rest);
-    let all = Vec::from_iter(
-        spaces.flat_map(|space| later_looks(evidence, space).into_iter().map(move |it| (space, it))),
-    );
+/// A later look of a space, and where it differs from the first one.
+struct LaterLook<'e> {
+    space: &'e Space,
+    look: &'e Look,
+    differences: Vec<Difference>,
+}
 
-    let mut changes = BTreeMap::<_, Vec<(&Space, &Difference)>>::new();
-    for (space, (look, differences)) in &all {
-        for difference in differences {
-            changes
-                .entry((&difference.path, space.epoch, look.epoch, look.node))
-                .or_default()
-                .push((space, difference));
+/// What all comparisons at rest have shown.
+#[derive(Default)]
+pub(super) struct AtRest {
+    pub assessments: Vec<Assessment>,
+    /// The fields that describe a process and not its data, such as the time of its start.
+    pub of_process: BTreeSet<String>,
+    /// For each kind of fault, the number of spaces whose data was compared across one.
+    pub across: BTreeMap<String, usize>,
+    /// Why these comparisons show nothing, if most spaces could not be read again.
+    pub obstacle: Option<String>,
+}
+
+/// Assesses each comparison of each space.
+pub(super) fn assess_all(evidence: &Evidence) -> AtRest {
+    let mut all = Vec::new();
+    for space in evidence.spaces.values().filter(|space| space.is_at_rest) {
+        let looks = later_looks(evidence, space).into_iter();
+        all.extend(looks.map(|(look, differences)| LaterLook { space, look, differences }));
+    }
+
+    let mut at_rest = AtRest { of_process: fields_of_process(evidence, &all), ..AtRest::default() };
+    let mut read_again = BTreeSet::new();
+    let mut unexplained = None;
+    for LaterLook { space, look, mut differences } in all {
+        differences.retain(|difference| !at_rest.of_process.contains(&difference.path));
+        let logged_out = look.reads.iter().find(|read| space.is_logged_out(&read.step, &read.answer));
+
+        let assessment = match (differences.first(), logged_out) {
+            // The request that has logged in again may also have created something, or have begun the session of a new guest.
+            (Some(first), _) if !space.logins.is_empty() => {
+                let field = first.path.trim_end();
+                unexplained =
+                    Some(format!("{field} differs after a new login; see whether the data is lost"));
+                Assessment::Undecided
+            }
+            (Some(_), _) if look.wait == Wait::Long => {
+                Assessment::Differs(explanation::at_rest(evidence, space, look, &differences))
+            }
+            (Some(first), _) => Assessment::Open(Vec::new(), Some(first.path.clone())),
+            (None, Some(read)) => {
+                at_rest.obstacle = Some(format!(
+                    "{} gets status {} now; if sessions end with a restart, let a request of `login` or `setup` log in",
+                    read.step.operation, read.answer.status
+                ));
+                Assessment::Undecided
+            }
+            (None, None) => Assessment::Agrees,
+        };
+
+        if matches!(assessment, Assessment::Agrees | Assessment::Differs(_)) && look.epoch > space.epoch {
+            read_again.insert(&space.name);
+            at_rest.count_faults(evidence, space, look);
+        }
+        at_rest.assessments.push(assessment);
+    }
+
+    let spaces = evidence.spaces.values();
+    let due = spaces.filter(|space| space.is_at_rest && space.epoch < evidence.epoch);
+    let due = due.filter(|space| space.look_after(Wait::Again).is_some()).count();
+    if unexplained.is_some() || 2 * read_again.len() >= due {
+        at_rest.obstacle = unexplained;
+    } else if at_rest.obstacle.is_none() {
+        let count = read_again.len();
+        at_rest.obstacle =
+            Some(format!("only {count} of {due} spaces could be read again; see the nodes' logs"));
+    }
+    at_rest
+}
+
+impl AtRest {
+    /// Counts the faults between the writes of a space and a later look, unless the space has no data to lose.
+    fn count_faults(&mut self, evidence: &Evidence, space: &Space, look: &Look) {
+        let has_write = space.setup.iter().any(|write| write.answer.is_success());
+        let mut first_reads = space.looks[0].reads.iter();
+        if !has_write || !first_reads.any(|read| read.answer.is_success()) {
+            return;
+        }
+        let between =
+            evidence.faults.iter().filter(|(epoch, ..)| (space.epoch + 1..=look.epoch).contains(epoch));
+        for kind in between.map(|(_, _, kind)| kind).collect::<BTreeSet<_>>() {
+            *self.across.entry(kind.clone()).or_default() += 1;
         }
     }
-    let is_label = |space: &Space, values: &Vec<String>, first: &Vec<String>| {
-        let is_plain =
-            |it: &String| it.contains(|it: char| it.is_ascii_digit()) && it.parse::<i16>().is_err();
-        let is_data = |it: &String| {
-            it.starts_with("status ") || it.starts_with("a list of ") || space.has_supplied("", it)
-        };
-        !values.is_empty()
-            && values.iter().all(|it| Some(it) == first.first() && is_plain(it) && !is_data(it))
-    };
-    changes.retain(|_, all| {
-        let is_alike = |side: usize| {
-            all.iter().all(|(space, it)| is_label(space, &it.values[side], &all[0].1.values[side]))
-        };
-        all.iter().any(|(it, _)| it.trial != all[0].0.trial) && is_alike(0) && is_alike(1)
-    });
-    let of_process = BTreeSet::from_iter(changes.into_keys().map(|it| it.0.clone()));
+}
 
-    let assessed = all.into_iter().map(|(space, (look, mut differences))| {
-        differences.retain(|it| !of_process.contains(&it.path));
-        match look.wait {
-            _ if differences.is_empty() => Assessment::Agrees,
-            Wait::Long => Assessment::Differs(explanation::at_rest(evidence, space, look, &differences)),
-            _ => Assessment::Open(Vec::new(), Some(differences[0].path.clone())),
+/// Returns the fields that describe a process: they change from one value to another, and these are the same in all spaces.
+fn fields_of_process(evidence: &Evidence, all: &[LaterLook<'_>]) -> BTreeSet<String> {
+    let mut changes = BTreeMap::<_, Vec<(&Space, &Difference)>>::new();
+    for LaterLook { space, look, differences } in all {
+        for difference in differences {
+            let comparison = (&difference.path, space.epoch, look.epoch, look.node);
+            changes.entry(comparison).or_default().push((space, difference));
         }
-    });
-    (assessed.collect(), of_process)
+    }
+
+    let mut fields = BTreeSet::new();
+    for ((path, ..), changes) in changes {
+        let (first_space, first) = changes[0];
+        let is_written = evidence.effects.values().any(|effects| effects.include(path));
+        let has_other_trial = changes.iter().any(|(space, _)| space.trial != first_space.trial);
+        let are_labels = changes.iter().all(|(space, difference)| {
+            (0..2).all(|side| is_label(space, &difference.values[side], first.values[side].first()))
+        });
+        if has_other_trial && are_labels && !is_written {
+            fields.insert(path.clone());
+        }
+    }
+    fields
+}
+
+/// Returns whether all values are the `label`, and that looks like the id or the start time of a process.
+fn is_label(space: &Space, values: &[String], label: Option<&String>) -> bool {
+    let Some(label) = label else { return false };
+    let has_digit = label.contains(|character: char| character.is_ascii_digit());
+    let is_small_number = label.parse::<i16>().is_ok();
+    let is_data =
+        label.starts_with("status ") || label.starts_with("a list of ") || space.has_mentioned(label);
+    !values.is_empty()
+        && values.iter().all(|value| value == label)
+        && has_digit
+        && !is_small_number
+        && !is_data
 }

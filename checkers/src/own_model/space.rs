@@ -13,6 +13,8 @@ pub struct Space {
     pub trial: u32,
     pub setup: Vec<Write>,
     pub pair: Vec<Write>,
+    /// The answers to the steps of its setup that were repeated after a fault, to log in again.
+    pub logins: Vec<Write>,
     pub is_subject: bool,
     /// Whether both requests of the pair were open at one time.
     pub has_overlapped: bool,
@@ -63,6 +65,18 @@ impl Space {
         self.setup.iter().chain(&self.pair)
     }
 
+    /// Returns whether it is compared at rest, and was read for that before any fault came.
+    pub fn is_kept(&self) -> bool {
+        self.is_at_rest && self.look_after(Wait::Settled).is_some()
+    }
+
+    /// Returns whether a read that its first look could make now seems to need a login.
+    pub fn is_logged_out(&self, read: &Step, answer: &Answer) -> bool {
+        let first = self.looks.first().into_iter().flat_map(|look| &look.reads);
+        let mut same = first.filter(|earlier| earlier.step.text == read.text);
+        answer.may_want_login() && same.any(|earlier| !earlier.answer.may_want_login())
+    }
+
     /// Returns the looks that no fault has preceded, on the node of the first one.
     pub(super) fn calm_looks(&self) -> impl DoubleEndedIterator<Item = &Look> {
         self.looks
@@ -104,6 +118,17 @@ impl Space {
     /// Replaces its name and its ids in a text by their symbols.
     pub(super) fn with_symbols(&self, text: &str) -> String {
         self.ids.iter().fold(text.replace(&self.name, SPACE), |text, (id, symbol)| text.replace(id, symbol))
+    }
+
+    /// Returns whether a request has had this value as a whole word or number, under any name.
+    pub(super) fn has_mentioned(&self, value: &str) -> bool {
+        let is_part = |character: char| character.is_alphanumeric() || character == '.';
+        self.writes().any(|write| {
+            let text = &write.step.text;
+            text.match_indices(value).any(|(start, _)| {
+                !text[..start].ends_with(is_part) && !text[start + value.len()..].starts_with(is_part)
+            })
+        })
     }
 
     /// Returns whether a request has had this value. A number counts only with the name of its field, since ids are numbers too.

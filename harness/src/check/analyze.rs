@@ -3,6 +3,7 @@
 use crate::check::fault_results::{self, FaultAttempt, FaultCounts};
 use crate::check::read_history::{Unread, read_run, read_with, truncation_note};
 use crate::check::statistics::Statistics;
+use crate::check::statuses;
 use crate::check::tally::Tally;
 use crate::store::history_file::HistoryFile;
 use crate::store::run_directory::{RunDirectory, TestFile};
@@ -220,12 +221,21 @@ pub(crate) fn reports(
     }
     checkers.push(&UnexpectedExits);
     let of_faults = FaultCoverage(coverage.clone());
+    let mut counting: Vec<&dyn Checker> = Vec::new();
     if workload.name == workloads::own::NONE {
-        checkers.push(&of_faults);
+        counting.push(&of_faults);
+    } else if spec.check_coverage {
+        counting.extend([&coverage as &dyn Checker, &Availability]);
     } else {
-        checkers.extend(spec.check_coverage.then_some(&coverage as &dyn Checker));
-        checkers.push(&Availability);
+        counting.push(&Availability);
     }
+
+    if workloads::api::is_api(workload) {
+        let mut reports = check_all(&checkers, history, budget);
+        reports.extend(check_all(&counting, &statuses::as_outcomes(history), budget));
+        return reports;
+    }
+    checkers.extend(counting);
     check_all(&checkers, history, budget)
 }
 
@@ -237,8 +247,12 @@ impl Analysis {
 
     /// Adds the numbers of a history to the reports of its checkers.
     pub(crate) fn new(history: &History, reports: Vec<Report>) -> Analysis {
+        let is_of_api = reports.iter().any(|report| report.checker == checkers::own_model::NAME);
+        let counted = if is_of_api { &statuses::as_outcomes(history) } else { history };
         let mut tally = Tally::default();
-        history.entries().iter().for_each(|entry| tally.count(&entry.event));
+        for entry in counted.entries() {
+            tally.count(&entry.event);
+        }
         let faults = fault_results::fault_attempts(history);
         Analysis {
             fault_counts: fault_results::counts(&faults),
@@ -249,7 +263,7 @@ impl Analysis {
             events: history.len(),
             digest: history.digest().to_string(),
             torn: None,
-            numbers: Statistics::of(history, &tally),
+            numbers: Statistics::of(counted, &tally),
             tally,
         }
     }

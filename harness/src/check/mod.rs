@@ -2,6 +2,7 @@
 
 pub mod analyze;
 pub mod check_file;
+pub(crate) mod claims;
 mod events;
 pub mod extra_input;
 pub mod fault_results;
@@ -15,4 +16,5 @@ pub mod readings;
 pub(crate) mod rules;
 pub mod signs;
 pub mod statistics;
+mod statuses;
 pub mod tally;

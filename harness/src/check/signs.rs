@@ -1,10 +1,11 @@
 //! What tells the bug of one run from that of another: its symptoms, and the faults that it had.
 
+use super::claims::{self, FaultEvidence};
 use super::rules::{self, OF_SUITE, PRINTED as OF_OUTPUT};
 use crate::spec::faults::strikes;
 use crate::spec::rules::OF_COMMAND;
 use checkers::{Anomaly, Report, Verdict, fault_spans};
-use history::History;
+use history::{Event, History};
 use regex::{Captures, Regex};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,12 +54,18 @@ pub struct Signs {
     /// The failures of the command after `--` that `--expect recovery` has excused, although they could be wrong results.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub excused: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub tested: FaultEvidence,
+    /// The summaries of the checkers that could not decide, if others have found an anomaly. A known finding does not excuse these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub undecided: Vec<String>,
 }
 
 impl Signs {
     pub fn of(reports: &[Report], history: &History) -> Signs {
         let mut signs = Signs {
             rules: reports.iter().map(|it| (it.checker.clone(), it.verdict)).collect(),
+            tested: claims::fault_evidence(reports),
             ..Signs::default()
         };
         for report in reports.iter().filter(|it| it.verdict == Verdict::Invalid) {
@@ -87,6 +94,7 @@ impl Signs {
         }
 
         if !signs.symptoms.is_empty() {
+            signs.undecided = undecided(reports, history);
             signs.faults.extend(
                 fault_spans(history)
                     .iter()
@@ -110,6 +118,19 @@ impl Signs {
     pub fn had(&self, need: &str) -> bool {
         self.faults.iter().any(|fault| fault == need || group_of(fault) == need)
     }
+}
+
+/// Returns the summaries of the checkers that could not decide, unless an anomaly has ended the work of the system.
+fn undecided(reports: &[Report], history: &History) -> Vec<String> {
+    let mut invalid = reports.iter().filter(|report| report.verdict == Verdict::Invalid);
+    let is_stuck = invalid.any(|report| report.checker == rules::recovery::NAME);
+    let has_ended =
+        history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. } | Event::Violated(_)));
+    if is_stuck || has_ended {
+        return Vec::new();
+    }
+    let unknown = reports.iter().filter(|report| report.verdict == Verdict::Unknown);
+    unknown.map(|report| shortened(&title(&report.checker, &report.summary))).collect()
 }
 
 pub fn group_of(fault: &str) -> &str {

@@ -209,7 +209,7 @@ fn check_run(
                     args.trusted,
                     terminal::warn,
                 );
-                rules::analyze_with(own, test, spec, &history, &Budget::new(time, bytes))
+                rules::analyze_with(own, run, test, spec, &history, &Budget::new(time, bytes))
             }
             None => analyze::analyze_history(&history, spec, time, bytes),
         };

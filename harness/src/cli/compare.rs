@@ -22,8 +22,8 @@ fn options(args: &CompareArgs, scenarios: Vec<String>) -> CompareOptions {
     }
 }
 
-/// Tests each system several times, and prints and stores the measurements. Returns `Exit::Invalid` if a value is worse than in
-/// the earlier comparison that `--baseline` names, but not because of a verdict.
+/// Tests each system several times, and prints and stores the measurements. Only a value or a verdict that is worse than in
+/// the earlier comparison that `--baseline` names makes it fail.
 pub fn compare(args: &CompareArgs, scenarios: Vec<String>) -> Exit {
     terminal::start_logging();
     let (plan, baseline) = match prepare(args, scenarios) {
@@ -77,7 +77,11 @@ fn publish(comparison: &Comparison, baseline: Option<&Comparison>, store: &Path)
     terminal::data(
         || json!({"options": comparison.options, "systems": comparison.systems, "scenarios": comparison.scenarios, "worse": regressions}),
     );
-    let exit = if regressions.is_empty() { Exit::Valid } else { Exit::Invalid };
+    let claims = baseline.map(|baseline| baseline::claims(baseline, comparison)).unwrap_or_default();
+    for (label, text) in claims.lines() {
+        terminal::print(&format!("{label}: {text}\n"));
+    }
+    let exit = if regressions.is_empty() { Exit::from(claims.verdict()) } else { Exit::Invalid };
 
     match output::write(comparison, store) {
         Ok((page, data)) => {

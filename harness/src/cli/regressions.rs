@@ -70,11 +70,12 @@ impl Outcome {
                 "the anomaly did not occur, but today's code was not run".to_owned(),
                 None,
             ),
-            Status::Fixed { runs } => {
-                let text = format!(
-                    "no anomaly in {} with its faults and other seeds and timings",
-                    counted(runs, "run", "runs")
-                );
+            Status::Fixed { runs, longer_by } => {
+                let runs = counted(runs, "run", "runs");
+                let mut text = format!("no anomaly in {runs} with its faults and other seeds and timings");
+                if !longer_by.is_zero() {
+                    text += &format!(", also with faults that last {:.0} s longer", longer_by.as_secs_f64());
+                }
                 ("fixed", Exit::Valid, text, None)
             }
             Status::Undecided(why) => {

@@ -3,7 +3,7 @@
 use super::args::TestArgs;
 use super::exit::Exit;
 use super::terminal::{self, signals};
-use crate::explore::steps::{Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
+use crate::explore::steps::{self, Finding, LeftOut, Row, Runner, Step, Steps, WAYS};
 use crate::report::count::counted;
 use crate::spec::faults::registry;
 use crate::spec::secrets::Secrets;
@@ -198,13 +198,16 @@ fn conclude(rows: &[Row], left_out: &[LeftOut]) -> Exit {
         terminal::print(&format!("\n{request}, {way}\n  reproduce:  {reproduce}\n{stored}"));
     }
 
-    let is_complete =
-        rows.iter().all(|row| row.result.is_harmless()) && left_out.iter().all(|it| it.is_repetition);
-    let (verdict, exit) = match rows.iter().any(|row| row.result == Finding::Holds) {
-        _ if !broken.is_empty() => ("INVALID", Exit::Invalid),
-        true if is_complete => ("VALID", Exit::Valid),
-        _ => ("UNKNOWN", Exit::Unknown),
-    };
-    terminal::print(&format!("\n{verdict}\n"));
-    exit
+    if !broken.is_empty() {
+        terminal::print("\nINVALID\n");
+        return Exit::Invalid;
+    }
+
+    let claims = steps::claims(rows, left_out);
+    terminal::print("\n");
+    for (label, text) in claims.lines() {
+        terminal::print(&format!("{:11}{text}\n", format!("{label}:")));
+    }
+    terminal::print(&format!("\n{}\n", claims.verdict().to_string().to_uppercase()));
+    Exit::from(claims.verdict())
 }

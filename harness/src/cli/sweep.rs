@@ -164,12 +164,12 @@ fn run(sweep: &Sweep, submission: Option<&Submission>, options: &Options) -> Res
     let (mut triage, mut unfinished) = (Triage { known: sweep.known.clone(), ..Triage::default() }, 0);
     triage.has_stopped = sweep.stops_at_anomalies(options.limits);
     triage.is_biased = triage.has_stopped || options.corpus.is_some();
+    sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
     triage.compare_frequencies(&results);
     if options.shrinks && failure.is_none() {
         unfinished = sweep.shrink(&results, &mut triage, open, &stop, &progress);
     }
     triage.recognise(&results);
-    sweep.retry(&results, &mut triage, &CommandLine, &stop, &progress);
     let conclusion = results::conclusion(&results, &triage.known).max(best);
 
     let unsaved = publish(
@@ -216,6 +216,7 @@ pub fn merge(args: &MergeArgs, search: &CorpusArgs, known: &KnownArgs) -> Exit {
         );
     }
     let mut triage = Triage { known, ..Triage::read(&args.sweeps) };
+    triage.withdraw_gone();
     triage.compare_frequencies(&merged.results);
     triage.recognise(&merged.results);
     let conclusion = merged.conclusion(&triage.known);

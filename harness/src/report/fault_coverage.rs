@@ -1,6 +1,7 @@
 //! Says under which faults a verdict holds: those that took effect, not those that were wanted.
 
 use crate::check::analyze::Analysis;
+use crate::check::claims;
 use crate::check::fault_results::counts_by_label;
 use crate::store::run_directory::TestFile;
 use checkers::Verdict;
@@ -15,13 +16,21 @@ pub fn verdict_suffix(analysis: &Analysis, file: &TestFile) -> String {
     }
 
     let (left_out, missing) = (file.left_out_faults(), file.missing_faults());
+    // Only a pass claims anything about its faults.
+    let mut untested = Vec::new();
+    if analysis.verdict == Verdict::Valid {
+        untested = claims::faults_without_evidence(&analysis.reports);
+    }
+    let mut tested = installed(analysis);
+    tested.retain(|kind| !untested.contains(kind));
     let parts = [
-        (" under ", installed(analysis).join(", ")),
+        (" under ", tested.join(", ")),
+        ("; without evidence: ", untested.join(", ")),
         ("; without effect: ", without_effect(analysis, file).join(", ")),
         ("; left out: ", names(left_out.keys().chain(missing.keys()))),
     ];
 
-    let none = if parts[0].1.is_empty() { " without faults" } else { "" };
+    let none = if tested.is_empty() && untested.is_empty() { " without faults" } else { "" };
     let parts = parts.iter().filter(|(_, kinds)| !kinds.is_empty());
     parts.fold(none.to_owned(), |text, (label, kinds)| text + label + kinds)
 }

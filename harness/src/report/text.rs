@@ -2,6 +2,7 @@
 
 use crate::check::analyze::Analysis;
 use crate::check::check_file::CheckedFile;
+use crate::check::claims;
 use crate::check::fault_results::{FaultAttempt, FaultCounts, counts_by_label};
 use crate::report::fault_coverage;
 use crate::report::results;
@@ -212,16 +213,25 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
         let _ = writeln!(page, "            {torn}");
     }
     let name = |report: &Report| report.checker.replace(OF_COMMAND, "the command");
-    let width = analysis.reports.iter().map(|report| name(report).len()).max().unwrap_or(0);
-    for report in &analysis.reports {
+    let (of_claims, of_checkers): (Vec<&Report>, Vec<&Report>) =
+        analysis.reports.iter().partition(|report| report.checker == claims::NAME);
+    let width = of_checkers.iter().map(|report| name(report).len()).max().unwrap_or(0);
+    for report in &of_checkers {
         let verdict = report.verdict.to_string();
         let _ = writeln!(page, "checker:    {:width$}  {verdict:7}  {}", name(report), report.summary);
     }
     // These limit what the verdict means.
-    for (label, remark) in
-        analysis.reports.iter().filter(|it| it.checker == own_model::NAME).flat_map(|it| &it.measures)
-    {
-        let _ = writeln!(page, "{:12}{remark}", format!("{label}:"));
+    for report in of_checkers.iter().filter(|report| report.checker == own_model::NAME) {
+        push_measures(&mut page, report, &own_model::REMARKS);
+    }
+    // An anomaly needs no other evidence, and only a pass makes claims.
+    let labels: &[&str] = match analysis.verdict {
+        Verdict::Valid => &[claims::SHOWN, claims::NOT_SHOWN],
+        Verdict::Unknown => &[claims::NOT_SHOWN],
+        Verdict::Invalid => &[],
+    };
+    for report in of_claims {
+        push_measures(&mut page, report, labels);
     }
     let _ = writeln!(page);
     for report in &analysis.reports {
@@ -230,6 +240,13 @@ fn summary_text(analysis: &Analysis, after_verdict: &str) -> String {
     let verdict = analysis.verdict.to_string().to_uppercase();
     let _ = writeln!(page, "{}{after_verdict}\n", colored(analysis.verdict, &verdict));
     page
+}
+
+/// Adds a line for each measure of a report that has one of these names.
+fn push_measures(page: &mut String, report: &Report, names: &[&str]) {
+    for (name, value) in report.measures.iter().filter(|(name, _)| names.contains(&name.as_str())) {
+        let _ = writeln!(page, "{:12}{value}", format!("{name}:"));
+    }
 }
 
 /// Adds the number of injected faults of each kind, and the doubtful ones with their evidence.

@@ -11,6 +11,7 @@ use super::places::{Explored, Places, first_fault};
 use crate::backends::nodes::maelstrom_programs;
 use crate::backends::{Deployed, Disks};
 use crate::check::analyze::{self, CheckSpec};
+use crate::check::claims::{self, Demands};
 use crate::check::limits;
 use crate::check::reach::{self, Reach};
 use crate::check::rules;
@@ -453,7 +454,14 @@ impl Assembly {
         let failure = if let EndReason::Failed(error) = end { Some(error) } else { None };
         let limits = Vec::from_iter(self.check_limits(&history, cluster.count_messages()));
         let named = rules::of_named_faults(&faults.required(|kind| matches!(kind, Kind::Named(_))), &history);
-        let reports = [limits, self.check(&history, &faults)?, Vec::from_iter(named)].concat();
+        let mut reports = [limits, self.check(&history, &faults)?, Vec::from_iter(named)].concat();
+        let demands = Demands {
+            faults: faults.required(|_| true),
+            recovery: !self.test.spec.no_heal && self.test.spec.operations.is_none(),
+            has_custom_operations: self.application.operations.is_some(),
+            unreachable_file: None,
+        };
+        reports.extend(claims::of_run(&history, &reports, &demands));
         Ok(Simulated {
             verdict: Verdict::combine(reports.iter().map(|it| it.verdict)),
             reports,

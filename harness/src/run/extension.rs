@@ -5,7 +5,7 @@
 //! effect are planned again, alone and for longer each time.
 
 use history::internal::Kind;
-use history::{History, Phase, Rng, Time};
+use history::{FaultKind, History, Phase, Rng, Time};
 use nemesis::internal::{Order, Plan, Request, Schedule, Step, Timing};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -40,6 +40,15 @@ impl Extension {
             needs_faults: true,
             steps: Vec::new(),
         }
+    }
+
+    /// Returns the names of its kinds of faults that stop nodes.
+    pub fn stopping_kinds(&self) -> Vec<String> {
+        let kinds = self.schedule.faults.iter().map(|fault| &fault.intent.kind);
+        kinds
+            .filter(|kind| **kind == FaultKind::Kill || **kind == FaultKind::Crash)
+            .map(Kind::to_string)
+            .collect()
     }
 
     /// Returns whether another round should follow. `installed` has the kinds of faults that took effect, and `is_starved` is whether

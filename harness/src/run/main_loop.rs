@@ -5,6 +5,7 @@
 //! written to the operating system in one write before any is executed. A completion recorded late or an invocation
 //! recorded early only widens an interval: it can hide an anomaly, but never create one.
 
+use crate::check::claims::DataAcross;
 use crate::check::rules::progress::ProgressChecks;
 use crate::check::tally::Tally;
 use crate::run::branch_points::BranchPoints;
@@ -22,8 +23,8 @@ use cluster::{Cluster, ClusterEvent, HarnessError};
 use history::internal::{CallName, Fact, Fault, Kind};
 use history::jsonl::Writer;
 use history::{
-    Call, Digest, Event, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId, Rng, Time,
-    UnknownReason,
+    Call, CallKind, Digest, Event, FaultKind, History, Injection, NodeId, Outcome, Phase, ProcessId, Rng,
+    Time, UnknownReason,
 };
 use nemesis::ClusterView;
 use nemesis::internal::{Due, Executor, Order, Plan, Step};
@@ -106,6 +107,8 @@ pub struct Run<'r, W: Write> {
     unrepaired: BTreeSet<Kind>,
     /// Those of them that took effect.
     installed: BTreeSet<Kind>,
+    /// Whether the faults that stop nodes have had data to act on, if the main phase can be extended for that.
+    data: DataAcross,
     violated: bool,
     observer: Option<&'r mut Observer>,
     branch_points: Option<BranchPoints>,
@@ -203,6 +206,7 @@ impl<'r, W: Write> Run<'r, W> {
             recovery: Duration::ZERO,
             places: None,
             installed: BTreeSet::new(),
+            data: DataAcross::new([]),
             violated: false,
             observer: None,
             branch_points: None,
@@ -238,6 +242,12 @@ impl<'r, W: Write> Run<'r, W> {
 
     /// Makes the main phase go on if a fault has not taken effect by its end, or too few operations have succeeded.
     pub(crate) fn extended_by(mut self, extension: Option<&'r mut Extension>) -> Run<'r, W> {
+        let has_writes = self.workload.calls.iter().any(|kind| *kind != CallKind::Leader);
+        if let Some(extension) = &extension
+            && has_writes
+        {
+            self.data = DataAcross::new(extension.stopping_kinds());
+        }
         (self.may_postpone, self.extension) = (extension.is_some(), extension);
         self
     }
@@ -435,7 +445,7 @@ impl<'r, W: Write> Run<'r, W> {
     ) -> Result<(), HarnessError> {
         while self.goes_on(Phase::Main)
             && !self.has_lost_node
-            && extension.is_needed(&self.installed, self.is_starved(extension))
+            && extension.is_needed(&self.tested_kinds(), self.is_starved(extension))
         {
             executor.end().into_iter().try_for_each(|act| self.apply_nemesis_action(act))?;
             executor.append(extension.repairs(self.plan_time(executor)));
@@ -450,13 +460,18 @@ impl<'r, W: Write> Run<'r, W> {
             }
 
             // The result of the last fault may have arrived meanwhile.
-            if extension.is_needed(&self.installed, self.is_starved(extension)) {
-                let (plan, duration) = extension.faults(self.plan_time(executor), &self.installed);
+            if extension.is_needed(&self.tested_kinds(), self.is_starved(extension)) {
+                let (plan, duration) = extension.faults(self.plan_time(executor), &self.tested_kinds());
                 executor.append(plan);
                 self.run_phase(Phase::Main, Some(executor), self.cluster.now() + duration)?;
             }
         }
         Ok(())
+    }
+
+    /// Returns the kinds of faults that took effect, except for those whose effect on the data no read can show any more.
+    fn tested_kinds(&self) -> BTreeSet<Kind> {
+        self.installed.iter().filter(|kind| !self.data.is_hopeless(kind.name())).cloned().collect()
     }
 
     /// Returns the current time as plans count it: from the beginning of the main phase.
@@ -954,6 +969,7 @@ impl<'r, W: Write> Run<'r, W> {
     fn write(&mut self, event: Event) -> Result<(), HarnessError> {
         let now = self.cluster.now();
         self.tally.count(&event);
+        self.data.observe(now, &event);
         self.by_hand.iter_mut().for_each(|by_hand| by_hand.observe(&event));
         self.pace.iter_mut().for_each(|pace| pace.observe(now, &event));
         let Some(history) = &mut self.history else {

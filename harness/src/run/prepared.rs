@@ -14,6 +14,7 @@ use crate::check::rules::{self, live::LiveChecks};
 use crate::check::tally::Tally;
 use crate::report::results;
 use crate::spec::faults::{self, NEMESIS_FILE, PlannedFaults};
+use crate::spec::rules::OF_COMMAND;
 use crate::spec::secrets::Secrets;
 use crate::spec::{Faults, TestSpec, operations};
 use crate::store::history_sink::HistorySink;
@@ -235,9 +236,8 @@ impl PreparedTest {
         }
 
         let analysis = with_nodes(&file.application.nodes, || {
-            let reports =
-                [own, self.assembly.check(&history, &self.faults)?, rules::of_faults(&file, &history)]
-                    .concat();
+            let reports = [own, self.assembly.check(&history, &self.faults)?].concat();
+            let reports = rules::with_coverage(reports, &self.run_directory, &file, &history);
             Ok::<_, HarnessError>(Analysis { torn, ..Analysis::new(&history, reports) })
         })?;
         if let (Some(early_violation), true) = (&self.early_violation, analysis.verdict != Verdict::Invalid) {
@@ -248,7 +248,7 @@ impl PreparedTest {
         }
 
         self.assembly.places.explored.baseline =
-            rules::SuiteLog::read(&self.run_directory.path).map(|it| it.baseline);
+            rules::SuiteLog::read(&self.run_directory.path, OF_COMMAND).map(|it| it.baseline);
         let explored = self.assembly.explored(&history);
         self.assembly
             .missed_strikes()

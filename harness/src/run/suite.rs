@@ -2,19 +2,15 @@
 
 use super::{Executor, PreparedTest, Reporter, Test};
 use crate::check::fault_results::fault_attempts;
-use crate::check::rules::SuiteLog;
 use crate::check::rules::live::LiveChecks;
-use crate::spec::rules::OF_COMMAND;
-use crate::spec::suite::SuiteOptions;
+use crate::check::rules::{SuiteLog, recovery};
+use crate::spec::suite::{Baseline, Control, SuiteOptions};
 use crate::spec::{Faults, TestSpec};
 use checkers::{Report, Verdict};
 use cluster::HarnessError;
-use history::{History, Rng};
+use history::{Event, History, Rng};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-
-/// The largest number of control runs.
-const CONTROLS: usize = 2;
 
 impl PreparedTest {
     /// Applies what the passes without faults have shown.
@@ -37,8 +33,7 @@ impl PreparedTest {
         if self.faults.follows_requests { self.run_directory.write_plan(&self.faults.plan) } else { Ok(()) }
     }
 
-    /// Sets aside the tests that still fail after the repair only because a fault has interrupted the suite, for example between
-    /// creating a row and deleting it. A control run shows that: it has no faults, but kills the suite at the same moment.
+    /// Sets aside the tests that still fail after the repair only because a fault has interrupted their suite.
     pub(super) fn set_aside_leftovers(
         &self,
         reports: &mut [Report],
@@ -46,42 +41,66 @@ impl PreparedTest {
         reporter: &mut dyn Reporter,
         stop: &AtomicBool,
     ) {
-        let has_lost_node =
-            history.entries().iter().any(|it| matches!(it.event, history::Event::Died { .. }))
-                || reports.iter().any(|it| it.checker == crate::check::rules::recovery::NAME);
-        let report = reports.iter_mut().find(|it| it.checker == OF_COMMAND && it.verdict == Verdict::Invalid);
-        let check =
-            self.assembly.checks.iter().find(|it| it.name == OF_COMMAND && it.suite.interrupt.is_none());
-        // The nodes of a user would still have the damage of this run.
-        let log =
-            SuiteLog::read(&self.run_directory.path).filter(|_| !self.spec().on.properties().has_given_nodes);
-        let (Some(report), Some(check), Some(mut log)) = (report, check, log) else { return };
-
-        for moment in log.interruptions(&fault_attempts(history)).into_iter().take(CONTROLS) {
-            if !log.may_have_leftovers() || has_lost_node {
-                break;
-            }
-            reporter.status("a control run checks whether the interrupted suite has left data behind");
-            let spec = TestSpec {
-                faults: Faults::List("none".to_owned()),
-                strikes: Vec::new(),
-                survey: None,
-                branch: Vec::new(),
-                time_limit: Duration::from_secs(1),
-                suite: SuiteOptions {
-                    interrupt: Some(moment),
-                    baseline: Some(log.baseline.clone()),
-                    interval: None,
-                },
-                ..self.assembly.reproducible(&self.faults)
-            };
-            let Ok(control) = Executor::new(stop).execute(Test { spec, ..self.assembly.test.clone() }) else {
-                break;
-            };
-            log.set_aside_like(&SuiteLog::read(&control.run_directory.path).unwrap_or_default());
-            let _kept = std::fs::remove_dir_all(&control.run_directory.path);
+        let has_exit = history.entries().iter().any(|entry| matches!(entry.event, Event::Died { .. }));
+        let has_lost_node = has_exit || reports.iter().any(|report| report.checker == recovery::NAME);
+        if has_lost_node || self.spec().suite.control.is_some() {
+            return;
         }
-        reporter.status("");
-        *report = log.report(check, history).unwrap_or_else(|| report.clone());
+
+        let properties = self.spec().on.properties();
+        for report in reports.iter_mut().filter(|report| report.verdict == Verdict::Invalid) {
+            let check = self.assembly.checks.iter().find(|check| check.name == report.checker);
+            let (Some(check), Some(mut log)) =
+                (check, SuiteLog::read(&self.run_directory.path, &report.checker))
+            else {
+                continue;
+            };
+            if !log.may_have_leftovers() {
+                continue;
+            }
+
+            // The nodes of a user would still have the damage of this run.
+            let controls =
+                if properties.has_given_nodes { Vec::new() } else { log.controls(&fault_attempts(history)) };
+            for interruptions in controls {
+                reporter.status("a control run checks whether the interrupted suite has left data behind");
+                let control = Control { check: check.name.clone(), interruptions };
+                if let Some(of_control) = self.run_control(control, &log.baseline, stop) {
+                    log.set_aside_like(&of_control);
+                }
+                if !log.may_have_leftovers() {
+                    break;
+                }
+            }
+            reporter.status("");
+            if !properties.replays_exactly {
+                log.doubt_duplicates();
+            }
+
+            if let Some(changed) = log.report(check, history) {
+                *report = log.with_recovery(changed);
+            }
+            if let Err(error) = self.run_directory.write_json(&SuiteLog::file(&check.name), &log) {
+                reporter.warning(&error.to_string());
+            }
+        }
+    }
+
+    /// Returns the log of the suite in a control run; `None` if that cannot take place.
+    fn run_control(&self, control: Control, baseline: &Baseline, stop: &AtomicBool) -> Option<SuiteLog> {
+        let check = control.check.clone();
+        let spec = TestSpec {
+            faults: Faults::List("none".to_owned()),
+            strikes: Vec::new(),
+            survey: None,
+            branch: Vec::new(),
+            time_limit: Duration::from_secs(1),
+            suite: SuiteOptions { control: Some(control), baseline: Some(baseline.clone()), interval: None },
+            ..self.assembly.reproducible(&self.faults)
+        };
+        let run = Executor::new(stop).execute(Test { spec, ..self.assembly.test.clone() }).ok()?;
+        let log = SuiteLog::read(&run.run_directory.path, &check);
+        let _kept = std::fs::remove_dir_all(&run.run_directory.path);
+        log
     }
 }

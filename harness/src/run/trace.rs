@@ -6,6 +6,7 @@ use crate::check::rules::SuiteLog;
 use crate::check::signs::Signs;
 use crate::report::course::Sources;
 use crate::report::sequence::{self, Sequence};
+use crate::spec::rules::OF_COMMAND;
 use crate::store::files;
 use crate::store::observations::Observations;
 use checkers::Anomaly;
@@ -43,11 +44,17 @@ impl RunResult {
     /// Returns what a sweep records of this run, once its results are written.
     pub(crate) fn signs(&self) -> Signs {
         let drawn = self.analysis.first_anomaly().and_then(|it| Sequence::read(&self.run_directory.path, it));
-        let suite = SuiteLog::read(&self.run_directory.path).filter(|_| self.test.spec.expects_recovery());
+        let suite = SuiteLog::read(&self.run_directory.path, OF_COMMAND)
+            .filter(|_| self.test.spec.expects_recovery());
+        let mut signs = Signs::of(&self.analysis.reports, &self.history);
+        // A violated check can end the main phase, so that faults are left without an effect.
+        if self.analysis.numbers.main_seconds < self.test.spec.time_limit.as_secs_f64() {
+            signs.undecided.clear();
+        }
         Signs {
             excused: suite.map(|it| it.excused()).unwrap_or_default(),
             steps: drawn.map(|it| it.steps()).unwrap_or_default(),
-            ..Signs::of(&self.analysis.reports, &self.history)
+            ..signs
         }
     }
 

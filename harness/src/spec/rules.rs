@@ -398,7 +398,11 @@ impl Rules {
             checks.push(Check { in_service, ..implied(OF_COMMAND, method, &spec.command) });
         }
         for check in checks.iter_mut().filter(|it| matches!(it.method, Method::Suite { .. })) {
-            if check.place == IMPLIED {
+            let has_options = match &spec.suite.control {
+                Some(control) => control.check == check.name,
+                None => check.place == IMPLIED,
+            };
+            if has_options {
                 check.suite = spec.suite.clone();
             }
             (check.expects_recovery, check.time_limit) = (spec.expects_recovery(), spec.time_limit);

@@ -19,19 +19,43 @@ pub struct SuiteOptions {
     pub interval: Option<Duration>,
     /// What an earlier run has learned in its passes without faults. These are then left out.
     pub baseline: Option<Baseline>,
-    /// Makes the run a control: its first pass is killed after this time.
-    pub interrupt: Option<Duration>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub control: Option<Control>,
 }
 
-/// How a suite behaves without faults. It is written as `MILLISECONDS;REQUEST,REQUEST…;TEST;TEST…`.
+/// A run without faults, which shows what a suite leaves behind if it is interrupted.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Control {
+    /// The name of the suite's check.
+    pub check: String,
+    /// The times after which its first passes are killed.
+    pub interruptions: Vec<Duration>,
+}
+
+/// How a suite behaves without faults. It is written as `MILLISECONDS/ENDING;REQUEST,REQUEST…;TEST;TEST…`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Baseline {
     /// How long a pass takes.
     pub milliseconds: u64,
     /// If it is a test runner in the simulator: the milliseconds of a pass that part its requests into equal shares.
     pub requests: Vec<u64>,
-    /// The tests that fail.
+    /// The full names of the tests that fail.
     pub failing: BTreeSet<String>,
+    /// It is `None` in runs of 0.2.0, whose `failing` has short names.
+    #[serde(default)]
+    pub ending: Option<Ending>,
+}
+
+/// What the exit code and the output of a pass show besides the names of failed tests. It is written as five numbers with commas.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ending {
+    pub code: u32,
+    /// The numbers of tests that the runner has not skipped, and of the failures among them.
+    pub executed: u32,
+    pub failed: u32,
+    /// Hashes of the lines before the first failure and after the runner's summary; 0 if they vary without faults.
+    pub leading: u32,
+    pub trailing: u32,
 }
 
 impl SuiteOptions {
@@ -42,12 +66,12 @@ impl SuiteOptions {
 
 impl Display for Baseline {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{};{}",
-            self.milliseconds,
-            Vec::from_iter(self.requests.iter().map(u64::to_string)).join(",")
-        )?;
+        write!(f, "{}", self.milliseconds)?;
+        if let Some(Ending { code, executed, failed, leading, trailing }) = self.ending {
+            write!(f, "/{code},{executed},{failed},{leading},{trailing}")?;
+        }
+        let requests: Vec<String> = self.requests.iter().map(u64::to_string).collect();
+        write!(f, ";{}", requests.join(","))?;
         self.failing
             .iter()
             .try_for_each(|test| write!(f, ";{}", test.replace('%', "%25").replace(';', "%3B")))
@@ -58,18 +82,25 @@ impl FromStr for Baseline {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Baseline, String> {
-        let number = |text: &str| {
-            text.parse::<u32>().map(u64::from).map_err(|_| "copy it from a command that a search has printed")
-        };
+        const ADVICE: &str = "copy it from a command that a search has printed";
+        fn numbers(list: &str) -> Result<Vec<u32>, &'static str> {
+            list.split_terminator(',').map(|number| number.parse().map_err(|_| ADVICE)).collect()
+        }
+
         let mut parts = text.split(';');
+        let first = parts.next().unwrap_or_default();
+        let (milliseconds, ending) = first.split_once('/').unwrap_or((first, ""));
+        let ending = match numbers(ending)?[..] {
+            [] => None,
+            [code, executed, failed, leading, trailing] => {
+                Some(Ending { code, executed, failed, leading, trailing })
+            }
+            _ => return Err(ADVICE.to_owned()),
+        };
         Ok(Baseline {
-            milliseconds: number(parts.next().unwrap_or_default())?,
-            requests: parts
-                .next()
-                .unwrap_or_default()
-                .split_terminator(',')
-                .map(number)
-                .collect::<Result<_, _>>()?,
+            milliseconds: milliseconds.parse::<u32>().map_err(|_| ADVICE)?.into(),
+            requests: numbers(parts.next().unwrap_or_default())?.into_iter().map(u64::from).collect(),
+            ending,
             failing: parts.map(|test| test.replace("%3B", ";").replace("%25", "%")).collect(),
         })
     }
@@ -177,7 +208,10 @@ mod tests {
     #[test]
     fn a_baseline_is_read_as_it_was_written() {
         let failing = ["a.py::b[x;%3B]".to_owned(), "c".to_owned()].into();
-        for baseline in [Baseline::default(), Baseline { milliseconds: 9, requests: vec![1, 5], failing }] {
+        let ending = Some(Ending { code: 1, executed: 7, failed: 2, leading: 0, trailing: 99 });
+        for baseline in
+            [Baseline::default(), Baseline { milliseconds: 9, requests: vec![1, 5], failing, ending }]
+        {
             assert_eq!(baseline.to_string().parse(), Ok(baseline));
         }
     }

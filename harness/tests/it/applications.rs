@@ -36,9 +36,13 @@ pub const QUIET: &str =
 pub struct Project(pub TempDir);
 
 impl Project {
-    pub fn votes(definition: &str) -> Project {
+    pub fn empty() -> Project {
         // SSH hosts have the files of this machine, except those in /tmp.
-        let project = Project(TempDir::new_in("/var/tmp").expect("there is a temporary directory"));
+        Project(TempDir::new_in("/var/tmp").expect("there is a temporary directory"))
+    }
+
+    pub fn votes(definition: &str) -> Project {
+        let project = Project::empty();
         project.write("app.toml", definition);
         project.write("votes.py", include_str!("applications/votes.py"));
         project

@@ -58,6 +58,7 @@ mod released_files;
 mod remote_engines;
 mod requests;
 mod runs;
+mod saboteurs;
 mod scenarios;
 mod search;
 mod secrets;

@@ -129,7 +129,7 @@ fn a_working_directory_on_the_disk_loses_what_was_not_synced() {
 fn data_beside_a_disk_with_other_files_is_named_but_logs_are_not() {
     for habit in ["appends", "reopens"] {
         let mixed = project(&["$HOME/state", "identity", "logs", habit], "");
-        assert_names(&follow_plan(&mixed, "sim", 0), "$HOME/state");
+        assert_names(&follow_plan(&mixed, "sim", 2), "$HOME/state");
         let listed = json!([{ "node": "n1", "path": "$HOME/state", "is_old": false, "is_read_again": true }]);
         assert_eq!(json_file(&mixed.path("store/latest/outside-files.json")), listed);
     }

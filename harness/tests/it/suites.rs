@@ -1,5 +1,7 @@
 //! Ordinary test suites, which do not tolerate faults.
 
+mod runners;
+
 use crate::applications::Project;
 use crate::test_program::ProgramResult;
 use std::os::unix::net::UnixListener;
@@ -48,9 +50,44 @@ fn a_failure_during_a_fault_is_told_from_lasting_damage() {
 fn tests_that_always_fail_or_meet_leftovers_are_named_and_set_aside() {
     let said = test(&project(), 0, " --expect recovery", "Store.test_lock Store.test_never Store.test_ping");
     assert!(
-        said.contains("failing without faults: test_never") && said.contains("left behind: test_lock"),
+        said.contains("failing without faults: __main__.Store.test_never")
+            && said.contains("left behind: __main__.Store.test_lock"),
         "{said}"
     );
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
+fn a_suite_of_a_definition_gets_its_control_run_too() {
+    let project = project();
+    let check = "[[check]]\nname = 'tests'\nsuite = ['python3', '-SB', 'suite.py', 'Store.test_lock', 'Store.test_ping']";
+    project.write("app.toml", &format!("{DEFINITION}\n{check}"));
+    let said = project.expect(0, &format!("test app.toml --seed 1 {OPTIONS} --expect recovery")).out;
+    assert!(said.contains("left behind: __main__.Store.test_lock"), "{said}");
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
+fn the_words_of_a_failure_excuse_nothing() {
+    let said = test(&project(), 1, " --expect recovery", "Store.test_duplicate Store.test_ping");
+    assert!(said.contains("still broken") && said.contains("duplicate key"), "{said}");
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces, Python and Redis"]
+fn a_test_that_is_set_aside_hides_no_other_step_of_a_script() {
+    let project = project();
+    let tests = "python3 -SB suite.py Store.test_never Store.test_ping";
+    let smoke = "python3 -SB suite.py Store.test_setting 2>/dev/null";
+    for (code, script) in [
+        (0, format!("{tests}; status=$?; sleep 0.1; exit $status")),
+        (1, format!("{tests}; status=$?; {smoke} || exit 3; exit $status")),
+        (2, format!("{tests}; status=$?; {smoke} || echo no order >&2; exit $status")),
+        (2, format!("{smoke} || echo no order; {tests}")),
+    ] {
+        project.write("suite.sh", &script);
+        project.expect(code, &format!("test app.toml --seed 1 {OPTIONS} --expect recovery -- sh suite.sh"));
+    }
 }
 
 #[test]

@@ -170,6 +170,7 @@ impl ApiWorkload {
         let (options, templates) = (self.clone(), templates::Templates::of(self, conditions.speaks_redis)?);
         let [main, finale] = script::generators(conditions.rate, |clients| async move {
             let mut session = session::Session::new(clients, conditions, &rng);
+            session.setup_steps = templates.setup.len();
             let ended = match session.conditions.given.take() {
                 Some(calls) => repetition::run(&mut session, &calls, &options).await,
                 None => campaign::run(&mut session, options, templates, described, rng).await,

@@ -3,8 +3,8 @@
 use super::script::Clients;
 use super::{Conditions, draw, ids};
 use checkers::own_model::{
-    Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, pairs,
-    replace_symbols, rest,
+    Answer, Assessment, Evidence, Interruption, Need, Outline, Request, Role, Sent, Step, Wait, Write, pairs,
+    recovery, replace_symbols, rest,
 };
 use history::internal::{Fault, STRIKE};
 use history::{Event, NodeId, Rng, Time};
@@ -20,6 +20,9 @@ const MAX_WRITES: u32 = 40;
 
 /// How long the final phase goes on. The harness allows a minute.
 const FINAL_TIME: Duration = Duration::from_secs(50);
+
+/// The largest number of experiments that are repeated after the last fault.
+const MAX_REPEATED: usize = 20;
 
 /// An experiment, which any space can repeat. Without a pair, its space is compared at rest.
 #[derive(Debug, Clone, Default)]
@@ -44,11 +47,17 @@ pub struct Session {
     pub conditions: Conditions,
     pub evidence: Evidence,
     pub login: Vec<Step>,
+    /// The number of the user's requests that create a space.
+    pub setup_steps: usize,
+    /// The spaces in which a read has just been refused for lack of a login.
+    logged_out: BTreeSet<String>,
     /// The headers of all requests, with symbols. One is left out while its symbols have no values.
     pub headers: BTreeMap<String, String>,
     /// The names of the anomalies so far.
     pub found: BTreeSet<String>,
     tasks: VecDeque<Task>,
+    /// The spaces that are compared at rest, each with its experiment.
+    kept: Vec<(String, Arc<Trial>)>,
     /// What the names of all spaces begin with.
     prefix: String,
     spaces: u32,
@@ -97,6 +106,16 @@ impl CalmClock {
     }
 }
 
+/// Returns the value of a symbol in a space. Of several answers to one step, the last one counts.
+fn symbol_value(name: &str, space: &str, answers: &[&Write]) -> Option<String> {
+    let Some((id, pointer)) = name.split_once('/') else {
+        return Some(if name == "space" { space.to_owned() } else { format!("${{{name}}}") });
+    };
+    let source = answers.iter().rfind(|write| id.parse() == Ok(write.step.id))?;
+    let body: Json = serde_json::from_str(&source.answer.body).ok()?;
+    body.pointer(format!("/{pointer}").trim_end_matches('/')).map(ids::plain)
+}
+
 impl Session {
     pub fn new(clients: Clients, conditions: Conditions, rng: &Rng) -> Session {
         let begin = clients.state().now;
@@ -105,9 +124,12 @@ impl Session {
             conditions,
             evidence: Evidence::default(),
             login: Vec::new(),
+            setup_steps: 0,
+            logged_out: BTreeSet::new(),
             headers: BTreeMap::new(),
             found: BTreeSet::new(),
             tasks: VecDeque::new(),
+            kept: Vec::new(),
             // With one more letter, the name of a space can end a UUID.
             prefix: format!("f{:05x}", rng.split("spaces").below(1 << 20)),
             spaces: 0,
@@ -190,31 +212,32 @@ impl Session {
 
     /// Fills in the symbols of a step. An id that this space lacks becomes `null`.
     fn request(&self, space: &str, trial: u32, step: &Step, role: Role) -> Request {
-        let setup = self.evidence.spaces.get(space).into_iter().flat_map(|it| &it.setup);
-        let earlier = self.evidence.logins.values().chain(setup).filter(|it| it.answer.is_success());
-        let value = |name: &str| match name.split_once('/') {
-            None => Some(if name == "space" { space.to_owned() } else { format!("${{{name}}}") }),
-            Some((id, pointer)) => {
-                let body = &earlier.clone().find(|it| id.parse() == Ok(it.step.id))?.answer.body;
-                let pointer = format!("/{pointer}");
-                serde_json::from_str::<Json>(body)
-                    .ok()?
-                    .pointer(pointer.trim_end_matches('/'))
-                    .map(ids::plain)
-            }
-        };
+        let known = self.evidence.spaces.get(space);
+        let setup = known.into_iter().flat_map(|space| &space.setup);
+        let earlier = self.evidence.logins.values().chain(setup);
+        let answers: Vec<&Write> = earlier.filter(|write| write.answer.is_success()).collect();
+        let value = |name: &str| symbol_value(name, space, &answers);
+
+        // A new login changes the headers and cookies, but not the ids of the data.
+        let mut credentials = answers.clone();
+        let logins = known.into_iter().flat_map(|space| &space.logins);
+        credentials.extend(logins.filter(|login| login.answer.is_success()));
+        let credential = |name: &str| symbol_value(name, space, &credentials);
+
         let filled = |text: &str, escape: fn(&str) -> String| {
             replace_symbols(text, |name| Some(escape(value(name).as_deref().unwrap_or("null"))))
                 .unwrap_or_default()
         };
 
         let own = Sent::of(&step.text);
-        let headers = self.headers.iter().filter(|_| role != Role::Login).chain(&own.headers);
+        let is_first_login = role == Role::Login && known.is_none();
+        let common = if is_first_login { &BTreeMap::new() } else { &self.headers };
+        let headers = common.iter().chain(&own.headers);
         let mut headers = BTreeMap::from_iter(
-            headers.filter_map(|(name, it)| Some((name.to_lowercase(), replace_symbols(it, value)?))),
+            headers.filter_map(|(name, it)| Some((name.to_lowercase(), replace_symbols(it, credential)?))),
         );
-        let cookies =
-            earlier.clone().filter_map(|it| it.answer.cookie.as_deref()).flat_map(|it| it.split("; "));
+        let cookies = credentials.iter().filter_map(|write| write.answer.cookie.as_deref());
+        let cookies = cookies.flat_map(|line| line.split("; "));
         let cookies = BTreeMap::from_iter(cookies.map(|it| (it.split('=').next(), it)));
         if !cookies.is_empty() {
             headers.entry("cookie".to_owned()).or_insert(Vec::from_iter(cookies.into_values()).join("; "));
@@ -285,10 +308,41 @@ impl Session {
         for (id, step) in (0..).zip(&trial.reads) {
             let request = self.request(space, trial.number, &Step { id, ..step.clone() }, role);
             self.probe.get_or_insert_with(|| request.sent.clone());
-            successes
-                .push(self.send(node, request).await.filter(|_| epoch == self.evidence.epoch)?.is_success());
+            let answer = self.send(node, request).await?;
+            if epoch != self.evidence.epoch {
+                return None;
+            }
+            let known = self.evidence.spaces.get(space);
+            if known.is_some_and(|space| space.is_logged_out(step, &answer)) {
+                self.logged_out.insert(space.to_owned());
+            }
+            successes.push(answer.is_success());
         }
         Some(successes)
+    }
+
+    /// Makes a look. If the session of its space has ended, it logs in again and repeats the look.
+    async fn look_logged_in(&mut self, task: &Task, node: NodeId, wait: Wait) -> Option<Vec<bool>> {
+        let successes = self.look(&task.space, &task.trial, node, wait).await?;
+        if !self.logged_out.remove(&task.space) {
+            return Some(successes);
+        }
+        let Some(login) = self.login_of(&task.space) else { return Some(successes) };
+
+        self.send(node, self.request(&task.space, task.trial.number, &login, Role::Login)).await?;
+        let successes = self.look(&task.space, &task.trial, node, wait).await;
+        self.logged_out.remove(&task.space);
+        successes
+    }
+
+    /// Returns the last step of the user's `setup` whose answer has a cookie, or a value for a header.
+    fn login_of(&self, space: &str) -> Option<Step> {
+        let setup = self.evidence.spaces.get(space)?.setup.iter().take(self.setup_steps);
+        let login = setup.rev().find(|write| {
+            let symbol = format!("${{{}/", write.step.id);
+            write.answer.cookie.is_some() || self.headers.values().any(|value| value.contains(&symbol))
+        });
+        login.map(|write| write.step.clone())
     }
 
     /// Returns a new space that has had the setup of a trial.
@@ -352,6 +406,7 @@ impl Session {
     /// Has a space compared at rest.
     pub fn keep(&mut self, space: String, trial: Arc<Trial>) {
         if !trial.reads.is_empty() {
+            self.kept.push((space.clone(), Arc::clone(&trial)));
             let mut task = Task { trial, space, needs: Vec::new(), epoch: 0 };
             self.assess(&mut task);
             self.tasks.push_back(task);
@@ -387,6 +442,9 @@ impl Session {
 
     async fn satisfy(&mut self, task: &Task, need: &Need) -> Option<Vec<bool>> {
         match need {
+            Need::Look { space, node, wait } if *space == task.space => {
+                self.look_logged_in(task, *node, *wait).await
+            }
             Need::Look { space, node, wait } => self.look(space, &task.trial, *node, *wait).await,
             Need::Twin(places) => {
                 let space = self.prepare(&task.trial).await?;
@@ -476,6 +534,65 @@ impl Session {
             }
             self.pause().await;
         }
+        if self.evidence.epoch > 0 && self.epoch == self.evidence.epoch {
+            self.show_recovery().await;
+        }
         self.send_probe().await;
+    }
+
+    /// Repeats experiments from before the last fault, until they have covered each write that succeeded in one.
+    async fn show_recovery(&mut self) {
+        let mut covered = BTreeSet::new();
+        let mut trials = Vec::new();
+        for (space, trial) in &self.kept {
+            let Some(space) = self.evidence.spaces.get(space) else { continue };
+            let successes = space.setup.iter().filter(|write| write.answer.is_success());
+            let operations: BTreeSet<&String> = successes.map(|write| &write.step.operation).collect();
+            if space.is_kept() && !operations.is_subset(&covered) && trials.len() < MAX_REPEATED {
+                covered.extend(operations);
+                trials.push(Arc::clone(trial));
+            }
+        }
+
+        // After a failover, another node may be the one that accepts writes.
+        let nodes = self.clients.state().nodes.clone();
+        for node in nodes {
+            if self.repeat_all(&trials, node).await || self.is_over() {
+                return;
+            }
+        }
+    }
+
+    /// Repeats experiments on a node, each in a new space. Returns whether one has its earlier result.
+    async fn repeat_all(&mut self, trials: &[Arc<Trial>], node: NodeId) -> bool {
+        let mut repeated = Vec::new();
+        for trial in trials {
+            let space = self.new_space();
+            let mut is_answered = true;
+            for step in &trial.setup {
+                let request = self.request(&space, trial.number, step, Role::Setup);
+                is_answered = is_answered && self.send(node, request).await.is_some();
+            }
+            if is_answered {
+                repeated.push((space, trial));
+            }
+            if self.is_over() {
+                break;
+            }
+        }
+
+        for pause in [Duration::ZERO, self.conditions.settle] {
+            self.clients.sleep(pause).await;
+            let mut has_agreed = false;
+            for (space, trial) in &repeated {
+                self.look(space, trial, node, Wait::None).await;
+                let space = self.evidence.spaces.get(space);
+                has_agreed |= space.is_some_and(|space| recovery::agrees(&self.evidence, space));
+            }
+            if has_agreed {
+                return true;
+            }
+        }
+        false
     }
 }

@@ -1,6 +1,7 @@
 //! The generators of a workload of the user.
 
 use super::argument::Argument;
+use super::recovery::Recovery;
 use super::{Operation, OwnWorkload};
 use crate::catalog::Generators;
 use crate::combinators::{UntilOk, until_ok};
@@ -24,31 +25,28 @@ pub fn of(workload: &OwnWorkload, settings: &Settings, rng: &Rng) -> Generators 
         calls: workload.ops_per_key.unwrap_or(KeyUse::DEFAULT.calls),
         ..KeyUse::DEFAULT
     };
-    let generator = |offset, settings: &Settings, rng: &Rng| {
-        let sources = workload.operations.values().flat_map(Operation::sources);
-        let recent = sources.map(|name| (name.clone(), VecDeque::new())).collect();
-        let calls = OwnCalls { operations: workload.operations.clone(), recent, offset };
-        main_phase(calls, Keys::new(settings.key_use(usual)), settings, rng)
+    let keys = || Keys::new(settings.key_use(usual));
+    let main = main_phase(OwnCalls::new(workload.operations.clone(), 0), keys(), settings, rng);
+
+    let slow = Settings { rate: Some(10.0), time_limit: Duration::from_secs(30), ops: None, ..*settings };
+    let final_operations: Box<dyn Generator> = if workload.finale.is_empty() {
+        let calls = OwnCalls::new(workload.operations.clone(), FINAL_OFFSET);
+        let calls = main_phase(calls, keys(), &slow, &rng.split("final"));
+        Box::new(UntilOneSucceeds { calls, has_begun: false, has_succeeded: false })
+    } else {
+        Box::new(FinalOperations { workload: workload.clone(), keys: BTreeSet::new(), running: None })
     };
-    let finale: Box<dyn Generator> = match workload.finale.is_empty() {
-        true => {
-            let slow =
-                Settings { rate: Some(10.0), time_limit: Duration::from_secs(30), ops: None, ..*settings };
-            let calls = generator(FINAL_OFFSET, &slow, &rng.split("final"));
-            Box::new(UntilOneSucceeds { calls, has_begun: false, has_succeeded: false })
-        }
-        false => {
-            Box::new(FinalOperations { workload: workload.clone(), keys: BTreeSet::new(), running: None })
-        }
-    };
-    (generator(0, settings, rng), finale)
+    let recovery = Recovery::new(workload, final_operations, slow, keys(), rng.split("recovery"));
+    (main, Box::new(recovery))
 }
 
-struct OwnCalls {
+pub(super) struct OwnCalls {
     operations: BTreeMap<String, Operation>,
     /// For each operation from which others take arguments: the arguments and the result of its last successes.
     recent: BTreeMap<String, VecDeque<[Json; 2]>>,
     offset: i64,
+    /// The keys that calls use, in turn, before they use new ones.
+    pub first_keys: VecDeque<Json>,
 }
 
 impl MainCalls for OwnCalls {
@@ -67,7 +65,14 @@ impl MainCalls for OwnCalls {
         let earlier = inputs.rng.bits() as usize;
         let draw =
             |(name, argument): (&String, &Argument)| (name.clone(), self.draw(argument, earlier, inputs));
-        let arguments: Map<String, Json> = operation.arguments.iter().map(draw).collect();
+        let mut arguments: Map<String, Json> = operation.arguments.iter().map(draw).collect();
+        for (name, argument) in &operation.arguments {
+            if *argument == Argument::Key
+                && let Some(key) = self.first_keys.pop_front()
+            {
+                arguments.insert(name.clone(), key);
+            }
+        }
         Some((inputs.free_process(), Call::own(name, &arguments.into())))
     }
 
@@ -83,6 +88,13 @@ impl MainCalls for OwnCalls {
 }
 
 impl OwnCalls {
+    /// Creates the calls of these operations. `offset` is added to their keys and unique numbers.
+    pub fn new(operations: BTreeMap<String, Operation>, offset: i64) -> OwnCalls {
+        let sources = operations.values().flat_map(Operation::sources);
+        let recent = sources.map(|name| (name.clone(), VecDeque::new())).collect();
+        OwnCalls { operations, recent, offset, first_keys: VecDeque::new() }
+    }
+
     fn draw(&self, argument: &Argument, earlier: usize, inputs: &mut CallInputs<'_>) -> Json {
         match argument {
             Argument::Key => Json::from(inputs.key().0.cast_signed() + self.offset),

@@ -2,6 +2,7 @@
 
 mod argument;
 mod generators;
+mod recovery;
 
 use crate::{Schedule, Settings, Workload};
 use argument::Argument;

@@ -8,6 +8,7 @@ use crate::backends::nodes::program;
 use cluster::internal::NamedFaults;
 use cluster::{Abilities, HarnessError};
 use history::Rng;
+use linux::disk::outside;
 use linux::virtual_time::Output;
 use linux::virtual_time::containers::Containers;
 use linux::virtual_time::internal::{Layout, PROGRAM, PROJECT, RUN, Survey, World};
@@ -22,8 +23,6 @@ use vm::{Notice, OnInterrupt};
 
 /// The file of a run that says when assertions were written.
 pub const ASSERTION_TIMES: &str = "assertion-times.json";
-/// The file of a run that lists what nodes have written outside their data directories.
-const OUTSIDE_FILES: &str = "outside-files.json";
 /// How often the progress is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// The real time in which an interrupted test must end. Programs that spin can make a virtual second take minutes.
@@ -127,7 +126,7 @@ impl Enclosure for Plan {
         let typed_in = task.has_command.then(|| real(Path::new("."))).transpose()?;
 
         let all = maelstrom::inherited_environment();
-        let of_nodes = environment::inherited(&all, &self.text);
+        let mut of_nodes = environment::inherited(&all, &self.text);
         maelstrom::record_environment(&run, &of_nodes)
             .map_err(|error| HarnessError::new("record the environment", error))?;
         let names: Vec<_> = of_nodes.keys().map(|name| name.to_string_lossy()).collect();
@@ -140,8 +139,11 @@ impl Enclosure for Plan {
 
         let mut of_controller = if task.has_command { all } else { of_nodes.clone() };
         of_controller.extend(std::env::vars_os().filter(|(name, _)| environment::has_password(name)));
-        // Otherwise the allocator reads the clock, which takes virtual time, at moments that depend even on the length of the plan.
-        of_controller.insert("MIMALLOC_PURGE_DELAY".into(), "-1".into());
+        // Otherwise Tribunal's allocator reads the clock, which takes virtual time, at moments that depend even on the length of the
+        // plan. On the nodes, only Tribunal's own supervisor keeps this variable.
+        for environment in [&mut of_controller, &mut of_nodes] {
+            environment.insert(systems::supervisor::PURGE_DELAY.into(), "-1".into());
+        }
         of_controller.extend(self.services.iter().map(|(_, text)| (compose::DEFINITION.into(), text.into())));
 
         let layout = Layout {
@@ -265,11 +267,11 @@ fn report_outside_files(world: &World, run: &Path, notify: &mut dyn FnMut(Notice
     if files.is_empty() {
         return Ok(());
     }
-    for warning in linux::disk::outside::warnings(&files) {
+    for warning in outside::warnings(&files) {
         notify(Notice::Warning(&warning));
     }
-    let list = serde_json::to_string(&files).map_err(|why| format!("{OUTSIDE_FILES}: {why}"))?;
-    std::fs::write(run.join(OUTSIDE_FILES), list).map_err(|why| format!("{OUTSIDE_FILES}: {why}"))
+    let list = serde_json::to_string(&files).map_err(|why| format!("{}: {why}", outside::FILE))?;
+    std::fs::write(run.join(outside::FILE), list).map_err(|why| format!("{}: {why}", outside::FILE))
 }
 
 /// Passes on the complete lines of what the controller has printed.

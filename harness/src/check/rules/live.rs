@@ -16,7 +16,7 @@ use super::test_commands::TestCommands;
 use super::{failed_start, finding, operations, undecided};
 use crate::check::fault_results::fault_attempts;
 use crate::spec::rules::{Check, Method, When, client_variables};
-use crate::spec::suite::Baseline;
+use crate::spec::suite::{Baseline, Ending};
 use checkers::Report;
 use cluster::internal::Orchestration;
 use cluster::{Cluster, HarnessError};
@@ -82,6 +82,9 @@ struct Looks {
     /// Whether the suite is a test runner, and whether the faults are repaired.
     is_runner: bool,
     is_repaired: bool,
+    /// How the last run of a suite has ended, and its output without colours.
+    ending: Ending,
+    output: String,
 }
 
 /// The thread of one check.
@@ -276,7 +279,12 @@ impl Drop for LiveChecks {
 }
 
 impl Looks {
-    fn report(self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
+    fn report(&self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
+        let report = self.report_of_runs(check, history, cluster);
+        if matches!(check.method, Method::Suite { .. }) { self.suite.with_recovery(report) } else { report }
+    }
+
+    fn report_of_runs(&self, check: &Check, history: &History, cluster: &dyn Cluster) -> Report {
         let Looks { held, blind, violation, error, passes, suite, .. } = self;
         let had_fault = |end: Time| {
             history.entries().iter().any(|it| it.time < end && matches!(it.event, Event::Inject(_)))
@@ -290,7 +298,7 @@ impl Looks {
             let (status, output) = (&first.status, first.failures[0].traceback.replace('\n', " "));
             return undecided(check, &format!("it failed before any fault, with {status} {output}"));
         }
-        match (suite.report(check, history), &error) {
+        match (suite.report(check, history), error) {
             (Some(report), None) => return report,
             (Some(report), Some(why)) if !report.anomalies.is_empty() => {
                 return Report {
@@ -307,18 +315,19 @@ impl Looks {
             {
                 undecided(check, "not all nodes were running after the repairs")
             }
-            (Some((output, period)), ..) => finding::report(check, &output, Some(period), history),
-            (None, _, Some(why)) => undecided(check, &why),
+            (Some((output, period)), ..) => finding::report(check, output, Some(*period), history),
+            (None, _, Some(why)) => undecided(check, why),
             (None, Method::Output(When::Eventually, _), None) => {
                 Report::valid(&check.name, "holds after the repairs")
             }
             (None, Method::Scenario, None) => Report::valid(&check.name, "holds in its one run"),
             (None, Method::Suite { .. }, None) => {
-                let report = of_passes(check, &passes, history, cluster);
+                let report = of_passes(check, passes, history, cluster);
                 Report { summary: report.summary + &suite.remarks(), ..report }
             }
             (None, _, None) => {
-                let blind = if blind == 0 { String::new() } else { format!("; {blind} more could not look") };
+                let blind =
+                    if *blind == 0 { String::new() } else { format!("; {blind} more could not look") };
                 Report::valid(
                     &check.name,
                     format!("holds in {held} runs, the last one after the repairs{blind}"),

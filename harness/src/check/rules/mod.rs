@@ -21,9 +21,13 @@ mod test_commands;
 pub use assertions::held as assertions_held;
 pub use finding::PRINTED;
 pub use look::environment;
-pub use suite::log::{FOLDER as SUITE_FOLDER, OF_SUITE, SuiteLog, earlier_messages, is_lasting, is_outage};
+pub use suite::log::{
+    EXECUTED, FOLDER as SUITE_FOLDER, OF_SUITE, SuiteLog, earlier_messages, failed_test, is_lasting,
+    is_outage,
+};
 
 use crate::check::analyze::{self, Analysis, CheckSpec};
+use crate::check::claims::{self, Demands};
 use crate::check::extra_input;
 use crate::spec::rules::{Check, Method, Rules, placeholders};
 use crate::store::files;
@@ -47,6 +51,8 @@ struct StoredReport {
     verdict: Verdict,
     summary: String,
     anomalies: Vec<StoredAnomaly>,
+    #[serde(default)]
+    measures: Vec<(String, String)>,
 }
 
 #[derive(Deserialize)]
@@ -62,7 +68,7 @@ pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Re
     let read = || serde_json::from_slice(&files::optional(files::read(&run.path, CHECKS_FILE))?).ok();
     let stored: Vec<StoredReport> = read().unwrap_or_default();
     let report = |name: &String| {
-        let Some(StoredReport { verdict, summary, anomalies, .. }) =
+        let Some(StoredReport { verdict, summary, anomalies, measures, .. }) =
             stored.iter().find(|it| it.checker == *name)
         else {
             return Report::unknown(name, format!("{CHECKS_FILE} has no result of it; let the run finish"));
@@ -77,6 +83,7 @@ pub fn stored(run: &RunDirectory, names: &[String], history: &History) -> Vec<Re
         Report {
             verdict: *verdict,
             anomalies: anomalies.iter().map(anomaly).collect(),
+            measures: measures.clone(),
             ..Report::unknown(name, summary)
         }
     };
@@ -178,9 +185,24 @@ fn may_need_end(check: &Check, definition: &Description, history: &History) -> b
     has_final_reads || !reads_only_operations
 }
 
+/// Adds to the reports of the checks and checkers of a run whether it has tested enough.
+pub fn with_coverage(
+    mut reports: Vec<Report>,
+    run: &RunDirectory,
+    test: &TestFile,
+    history: &History,
+) -> Vec<Report> {
+    for anomaly in reports.iter_mut().flat_map(|report| &mut report.anomalies) {
+        checkers::internal::blame_old_data(&mut anomaly.story);
+    }
+    reports.extend(of_faults(test, history));
+    reports.extend(claims::of_run(history, &reports, &Demands::of(run, test)));
+    reports
+}
+
 /// Returns the reports that only some runs have: whether the faults of the definition took effect, and whether faults left a
 /// real system hardly a success.
-pub fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
+fn of_faults(test: &TestFile, history: &History) -> Vec<Report> {
     let (names, unlimited) = (&test.application.faults, Budget::new(std::time::Duration::MAX, usize::MAX));
     let own = (!names.is_empty()).then(|| OwnFaultCoverage(names.clone()).check(history, &unlimited));
 
@@ -234,6 +256,7 @@ fn renamed(report: Report, name: &str) -> Report {
 /// If there is no such workload, or it does not support the consistency model.
 pub fn analyze_with(
     own: Vec<Report>,
+    run: &RunDirectory,
     test: &TestFile,
     spec: &CheckSpec,
     history: &History,
@@ -243,9 +266,10 @@ pub fn analyze_with(
         Some(own) if spec.workload == test.workload && spec.expect == test.expect => own,
         _ => spec.workload()?,
     };
-    let reports =
-        || [own, analyze::reports(history, &workload, spec, budget), of_faults(test, history)].concat();
-    Ok(with_nodes(&test.application.nodes, || Analysis::new(history, reports())))
+    Ok(with_nodes(&test.application.nodes, || {
+        let reports = [own, analyze::reports(history, &workload, spec, budget)].concat();
+        Analysis::new(history, with_coverage(reports, run, test, history))
+    }))
 }
 
 /// Checks the history of a recorded run as the run did, with the stored reports of its checks.
@@ -259,5 +283,12 @@ pub fn analyze_run(
     time: std::time::Duration,
 ) -> Result<Analysis, HarnessError> {
     let budget = Budget::new(time, analyze::memory_limit_of_run());
-    analyze_with(stored(run, &test.application.checks, history), test, &CheckSpec::of(test), history, &budget)
+    analyze_with(
+        stored(run, &test.application.checks, history),
+        run,
+        test,
+        &CheckSpec::of(test),
+        history,
+        &budget,
+    )
 }

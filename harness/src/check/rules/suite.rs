@@ -1,8 +1,11 @@
 //! Decides whether a suite that has passed has tested anything.
 
+pub mod ending;
 pub mod failures;
 pub mod in_service;
+pub mod leftovers;
 pub mod log;
+mod names;
 
 use super::answers::Answer;
 use crate::check::fault_results::FaultAttempt;
@@ -77,8 +80,9 @@ pub fn is_of_runner(output: &str) -> bool {
 
 /// Returns whether a runner has run other tests than those that have failed.
 fn has_successes(output: &str) -> bool {
-    static PASSED: LazyLock<Regex> =
-        LazyLock::new(|| any_of(&[r"\b[1-9]\d* (passed|passing)\b", r"^ok\s|^--- PASS"]));
+    static PASSED: LazyLock<Regex> = LazyLock::new(|| {
+        any_of(&[r"\b[1-9]\d* (passed|passing)\b", r"^ok\s|^ *--- PASS", r"^(#|(?u:ℹ)) pass [1-9]"])
+    });
     let count = COUNTS
         .captures_iter(output)
         .filter_map(|it| it.iter().skip(1).flatten().next()?.as_str().parse().ok())

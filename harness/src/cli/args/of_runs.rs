@@ -15,7 +15,7 @@ use std::time::Duration;
   tribunal compare etcd redis --runs 5 -- --on netns --workload register --time-limit 60s
   tribunal compare etcd --baseline before.json
 
-Exit code 1 means that a value is worse than all of the baseline.")]
+Exit code 1 means that a verdict or a value is worse than all of the baseline.")]
 pub struct CompareArgs {
     /// Systems to compare, each perhaps with a variant, such as raft:nodes=3,election_timeout=1s
     #[arg(required = true, value_name = "SYSTEM")]

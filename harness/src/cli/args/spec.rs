@@ -103,7 +103,7 @@ impl TestArgs {
             retry, time_limit, nemesis_interval, delay_threads, allow_missing, no_heal, seed, swarm, branch, fail_fast,
             time_budget, store, keep_data, command, late_answers, disk_model, processors, first_start, chosen_defaults,
             strikes, steps, survey: None, services,
-            suite: crate::spec::suite::SuiteOptions { interval: suite_interval, baseline: suite_baseline, interrupt: None },
+            suite: crate::spec::suite::SuiteOptions { interval: suite_interval, baseline: suite_baseline, control: None },
         };
         spec
     }

@@ -5,9 +5,11 @@ use super::output::number;
 use super::plan::{CompareOptions, ComparePlan};
 use super::recorded_options::{choose_faults, has_option, in_one_spelling, value_of};
 use super::scenario::{self, NO_FAULT, RANDOM};
-use super::{Comparison, DATA};
+use super::{Cell, Comparison, DATA, SystemMeasurement};
+use crate::check::claims::Claims;
 use crate::spec::command::quote_for_shell;
 use crate::spec::syntax::Syntax;
+use checkers::Verdict;
 use cluster::HarnessError;
 use history::formats::read_text;
 use std::fs;
@@ -151,7 +153,8 @@ pub fn differences(
     Ok(warnings)
 }
 
-/// Returns the metrics that are worse in every run than in any run of the baseline, by more than [`TOLERANCE`].
+/// Returns the cells that have become unsafe, and the metrics that are worse in every run than in any run of the baseline, by more
+/// than [`TOLERANCE`].
 pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
     let mut found = Vec::new();
     for (row, cell) in now.scenarios.iter().flat_map(|row| row.cells.iter().map(move |cell| (row, cell))) {
@@ -162,6 +165,11 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
             continue;
         };
         let place = if row.name == RANDOM { system.clone() } else { format!("{system} in {}", row.name) };
+
+        let [earlier, current] = [before, &cell.measured].map(SystemMeasurement::worst_verdict);
+        if current == Some(Verdict::Invalid) && earlier.is_some_and(|verdict| verdict != Verdict::Invalid) {
+            found.push(format!("{place}: {} instead of {}", cell.measured.verdict, before.verdict));
+        }
 
         for (metric, values) in
             if baseline.scenarios.is_empty() { &cell.old_values } else { &cell.measured.values }
@@ -182,7 +190,40 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
     found
 }
 
-fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b super::SystemMeasurement> {
+/// Returns the claim that each cell which was valid in the baseline has been measured again.
+pub fn claims(baseline: &Comparison, now: &Comparison) -> Claims {
+    let mut claims = Claims::default();
+    for row in &now.scenarios {
+        for Cell { measured, untested, .. } in &row.cells {
+            let mut earlier = measurements(baseline, &row.name).into_iter();
+            let was_valid = earlier
+                .any(|cell| cell.system == measured.system && cell.worst_verdict() == Some(Verdict::Valid));
+            let why = match measured.worst_verdict() {
+                None => untested.as_deref().unwrap_or("no run has a verdict"),
+                Some(Verdict::Unknown) => &measured.verdict,
+                Some(Verdict::Valid | Verdict::Invalid) => continue,
+            };
+            if was_valid {
+                claims.add(
+                    format!("{} in {} is as safe as before", measured.system, row.name),
+                    Err(why.to_owned()),
+                    true,
+                );
+            }
+        }
+    }
+    claims
+}
+
+impl SystemMeasurement {
+    /// Returns `None` if no run has a verdict.
+    fn worst_verdict(&self) -> Option<Verdict> {
+        let mut all = [Verdict::Valid, Verdict::Unknown, Verdict::Invalid].into_iter();
+        all.find(|verdict| self.verdict.starts_with(&verdict.to_string()))
+    }
+}
+
+fn measurements<'b>(baseline: &'b Comparison, scenario: &str) -> Vec<&'b SystemMeasurement> {
     match baseline.row(scenario) {
         _ if scenario == RANDOM => baseline.systems.iter().collect(),
         row => row.into_iter().flat_map(|row| &row.cells).map(|cell| &cell.measured).collect(),
@@ -196,7 +237,7 @@ fn noise(metric: Metric, scenario: &str) -> Option<f64> {
         Metric::UnavailableMs | Metric::BlockedMs => (scenario != RANDOM).then_some(500.0),
         Metric::ServedPercent => (scenario != RANDOM).then_some(10.0),
         Metric::AbortedPercent | Metric::TimeoutPercent | Metric::RefusedPercent => None,
-        Metric::MessagesPerOk | Metric::BytesPerOk | Metric::SyncsPerOk => {
+        Metric::CalmP50Ms | Metric::MessagesPerOk | Metric::BytesPerOk | Metric::SyncsPerOk => {
             [RANDOM, NO_FAULT].contains(&scenario).then_some(0.0)
         }
         _ => (scenario == RANDOM).then_some(0.0),

@@ -226,6 +226,56 @@ impl Candidate {
         Candidate { time: self.time + added, ..self }
     }
 
+    /// Returns the times of the operations and faults that come while a fault is in force, and the end if one lasts until then.
+    pub fn times_under_faults(&self) -> Vec<Time> {
+        let mut times = self.times();
+        times.push(Time::ZERO + self.time);
+        times.retain(|time| {
+            let mut in_force: Vec<&Step> = Vec::new();
+            for step in self.faults.iter().filter(|step| step.at < *time) {
+                in_force.retain(|earlier| !ends(step, earlier));
+                if !step.action.is_repair() {
+                    in_force.push(step);
+                }
+            }
+            !in_force.is_empty()
+        });
+        times
+    }
+
+    /// Puts a further pause of `gap` before each of these ascending times, and holds threads for `gap` longer.
+    pub fn with_pauses(mut self, before: &[Time], gap: Duration) -> Candidate {
+        let calls = self.operations.main.iter_mut().map(|call| &mut call.time);
+        for time in calls.chain(self.faults.iter_mut().map(|step| &mut step.at)) {
+            *time = *time + gap * before.partition_point(|pause| pause <= time) as u32;
+        }
+        let mut added = gap * before.len() as u32;
+        for strike in &mut self.strikes {
+            strike.from += gap * before.partition_point(|pause| *pause < Time::ZERO + strike.from) as u32;
+            if let Some(held) = &mut strike.at.held {
+                *held += gap;
+                added = added.max(gap);
+            }
+        }
+        Candidate { time: self.time + added, ..self }
+    }
+
+    /// Returns the run with a kill in place of each power cut.
+    pub fn with_kills(mut self) -> Candidate {
+        for step in &mut self.faults {
+            match &mut step.action {
+                Action::Exact(Fault::Basic(fault @ history::Fault::Crash { .. })) => {
+                    *fault = history::Fault::Kill { nodes: fault.victims() };
+                }
+                Action::Exact(Fault::Repair(kind)) if *kind == FaultKind::Crash => {
+                    *kind = FaultKind::Kill.into()
+                }
+                _ => {}
+            }
+        }
+        self
+    }
+
     /// Shortens all longer pauses between operations and faults to `longest`, and ends the main phase after the last one.
     pub fn compact(mut self, longest: Duration) -> Candidate {
         let (mut before, mut now) = (Time::ZERO, Time::ZERO);

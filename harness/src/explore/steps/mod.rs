@@ -9,6 +9,8 @@ mod runs;
 pub use requests::{LeftOut, Step};
 pub use runs::Runner;
 
+use crate::check::claims::Claims;
+use crate::report::count::counted;
 use cluster::{HarnessError, Roles};
 use runs::Ended;
 use serde::Serialize;
@@ -143,6 +145,27 @@ impl Finding {
     pub fn is_harmless(&self) -> bool {
         matches!(self, Finding::Holds | Finding::Skipped(_))
     }
+}
+
+/// Returns the claims of rows of which none breaks.
+pub fn claims(rows: &[Row], left_out: &[LeftOut]) -> Claims {
+    let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
+    let unknown = rows.iter().filter(|row| !row.result.is_harmless()).count();
+    let untried: usize =
+        left_out.iter().filter(|requests| !requests.is_repetition).map(|requests| requests.count).sum();
+
+    let evidence = if unknown > 0 {
+        Err(format!("{}; each says why", counted(unknown, "row is unknown", "rows are unknown")))
+    } else if untried > 0 {
+        Err(format!("{} left out; choose a shorter test", counted(untried, "request was", "requests were")))
+    } else if held == 0 {
+        Err("no request could be failed; choose other ways with --nemesis".to_owned())
+    } else {
+        Ok(format!("the command and the checks passed in {}", counted(held, "run", "runs")))
+    };
+    let mut claims = Claims::default();
+    claims.add("any one request may fail", evidence, true);
+    claims
 }
 
 /// Returns what a run shows about a step. It holds only if the fault has certainly had its effect on that request.

@@ -3,6 +3,7 @@
 use super::findings::known;
 use super::findings::{Finding, State, Triage};
 use super::results::{self, TestLine};
+use crate::check::claims::Support;
 use crate::check::rules::SUITE_FOLDER;
 use crate::check::signs::{HOLD_AT, group_of};
 use crate::explore::Conclusion;
@@ -97,7 +98,11 @@ impl<'r> Report<'r> {
     fn warnings(&self) -> Vec<String> {
         let mut warnings = self.excused_failures();
         warnings.extend_from_slice(&self.triage.excesses);
-        for (entry, _) in &self.known {
+        for (entry, state) in &self.known {
+            let is_untried = matches!(state, State::StillThere(_)) && entry.run.is_some();
+            if is_untried && let Some(State::NotSeen(why)) = self.triage.retried_state(entry) {
+                warnings.push(format!("the known finding {:?} excuses runs, but {why}", entry.reason));
+            }
             if let Some(why) = entry.why_too_wide(self.runs_of(entry)) {
                 let remedy = "run once without it, and accept the entries that are proposed then";
                 warnings.push(format!("the known finding {:?} is too wide: {why}; {remedy}", entry.reason));
@@ -120,8 +125,20 @@ impl<'r> Report<'r> {
 
     pub fn text(&self) -> String {
         let mut text = self.counts() + "\n";
-        for (system, message) in results::never_held(self.results) {
-            let _ = writeln!(text, "incomplete: the assertion {message:?} of {system} has held in no run");
+        let has_new_finding = self.new_findings().next().is_some();
+        for claim in results::claims(self.results, &self.triage.known).0 {
+            match claim.support {
+                Support::Shown(_) if has_new_finding => {}
+                Support::Shown(evidence) => {
+                    let _ = writeln!(text, "shown:      {}: {evidence}", claim.statement);
+                }
+                Support::Dropped(why) => {
+                    let _ = writeln!(text, "not shown:  {why}");
+                }
+                Support::Missing(why) => {
+                    let _ = writeln!(text, "incomplete: {why}");
+                }
+            }
         }
         for (entry, state) in &self.known {
             let (name, evidence) = self.words(entry, state);

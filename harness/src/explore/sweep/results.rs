@@ -1,6 +1,7 @@
 //! The results of a sweep: one line for each test that ended.
 
 use super::findings::known::Known;
+use crate::check::claims::{self, Claims};
 use crate::check::reach::Reach;
 use crate::check::signs::Signs;
 use crate::explore::Conclusion;
@@ -289,15 +290,35 @@ pub fn bug_and_others(test: &[String]) -> (Option<String>, Vec<String>) {
     (bug, others)
 }
 
-/// Returns the conclusion of the worst test among these results; at best unknown if an assertion has never held.
+/// Returns the conclusion of the worst test among these results; at best unknown if one of their [`claims`] lacks its evidence.
 /// One that has only known findings counts as valid.
 pub fn conclusion(results: &[TestLine], known: &Known) -> Conclusion {
-    let best = if never_held(results).is_empty() { Conclusion::Valid } else { Conclusion::Unknown };
+    let best = Conclusion::from(claims(results, known).verdict());
     results.iter().filter(|line| !known.excuses(line)).map(|line| line.verdict).fold(best, Conclusion::max)
 }
 
+/// Returns what these tests claim together, if none has a new finding.
+pub fn claims(results: &[TestLine], known: &Known) -> Claims {
+    let mut claims = claims::of_sweep(results.iter().map(|line| (&*line.subject.system, &line.signs.tested)));
+    if results.is_empty() {
+        claims.add("the tests pass", Err("no test has ended; raise --time-budget".to_owned()), true);
+    }
+    for (system, message) in never_held(results) {
+        let why = format!("the assertion {message:?} of {system} has held in no run");
+        claims.add("the assertions hold", Err(why), true);
+    }
+
+    // Without its known anomaly, such a run would be unknown.
+    let mut excused = results.iter().filter(|line| known.excuses(line));
+    if let Some(line) = excused.find(|line| !line.signs.undecided.is_empty()) {
+        let why = format!("{} ({})", line.signs.undecided[0], reproduce_command(&[line]));
+        claims.add("the known findings hide nothing", Err(why), true);
+    }
+    claims
+}
+
 /// Returns the systems and messages of the assertions that have held in no test. The sweep has not reached what they describe.
-pub(super) fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
+fn never_held(results: &[TestLine]) -> Vec<(&str, &str)> {
     let mut held = BTreeMap::<(&str, &str), bool>::new();
     for line in results {
         line.assertions

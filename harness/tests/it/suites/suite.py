@@ -36,6 +36,10 @@ class Store(unittest.TestCase):
         time.sleep(1)
         call("DEL lock")
 
+    def test_duplicate(self):
+        time.sleep(1)
+        self.assertFalse(was_restarted(), "duplicate key value violates unique constraint")
+
     def differs(self, one, other):
         self.assertNotEqual(one, other)
 

@@ -27,8 +27,9 @@ fn results(verdict: &Value) -> Value {
         let names: Vec<&Value> = anomalies.map(|anomaly| &anomaly["name"]).collect();
         serde_json::json!([report["checker"], report["verdict"], names])
     };
-    let reports: Vec<Value> =
-        verdict["reports"].as_array().expect("it is a list").iter().map(report).collect();
+    // Version 0.1 did not list the claims of a run.
+    let reports = verdict["reports"].as_array().expect("it is a list").iter();
+    let reports: Vec<Value> = reports.filter(|report| report["checker"] != "evidence").map(report).collect();
     serde_json::json!([verdict["verdict"], verdict["digest"], reports])
 }
 

@@ -21,6 +21,8 @@ const SYSTEM_DIRECTORIES: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/var/lo
 const CACHES: [&str; 3] = ["__pycache__", "hsperfdata_", ".cache"];
 /// The endings of files with process ids, with locks, and with the counters of coverage tools.
 const ENDINGS: [&str; 4] = ["pid", "lock", "gcda", "profraw"];
+/// The file of a simulated run that lists each [`OutsideFile`].
+pub const FILE: &str = "outside-files.json";
 /// How many files a message names.
 const SHOWN: usize = 5;
 

@@ -54,6 +54,9 @@ use std::time::{Duration, Instant};
 use unit::SystemdUnit;
 use user::User;
 
+/// The variable that keeps the allocator of this program from reading the clock.
+#[doc(hidden)]
+pub const PURGE_DELAY: &str = "MIMALLOC_PURGE_DELAY";
 /// How often processes are polled.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often a node is probed: whether it is ready, and whether it is the leader.
@@ -422,6 +425,9 @@ impl NodeSpec {
         let (program, args) = command.split_first().ok_or("there is no command")?;
         let mut command = Command::new(program);
         command.args(args).current_dir(working_directory::of(process, &self.variables)?).stdin(Stdio::null());
+        if linux::virtual_time::internal::is_inside() {
+            command.env_remove(PURGE_DELAY);
+        }
         // Processes of different nodes may have the same process id, by which some name their temporary files.
         command.env("TMPDIR", self.variables.dir.join(TEMPORARY));
         for (name, value) in &process.env {

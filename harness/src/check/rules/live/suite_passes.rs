@@ -3,12 +3,13 @@
 use super::super::answers::{self, Answer};
 use super::super::look::{self, Look};
 use super::super::suite::failures::{UNNAMED, as_shown};
-use super::super::suite::log::{self, FailedPass};
-use super::super::suite::{self, Pass};
+use super::super::suite::log::{self, FailedPass, RecoveryPass, SuiteLog};
+use super::super::suite::{self, Pass, ending};
 use super::{Looks, PAUSE, Watch};
-use crate::spec::rules::OF_COMMAND;
+use crate::spec::suite::Ending;
 use crate::store::files;
 use linux::virtual_time::internal::{self as world, is_inside};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -48,21 +49,35 @@ impl Watch {
             let slowest = if is_inside() { (10 * usual).min(2 * usual + PATIENCE) } else { 10 * usual };
             self.check.timeout = self.check.timeout.min(slowest + PATIENCE);
         }
-        if self.repeat_under_faults(&mut looks, repaired) && looks.error.is_none() {
+        while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
+            sleep(Duration::from_millis(1));
+        }
+        let is_repaired = match &self.check.suite.control {
+            Some(control) => {
+                for moment in &control.interruptions {
+                    self.pass(&mut looks, *moment);
+                }
+                self.jobs.fetch_sub(1, Ordering::Relaxed);
+                repaired.recv().is_ok()
+            }
+            None => self.repeat_under_faults(&mut looks, repaired),
+        };
+        if is_repaired && looks.error.is_none() {
             self.await_recovery(&mut looks);
         }
 
-        if self.check.name == OF_COMMAND {
-            self.store(log::FILE, &serde_json::to_vec(&looks.suite).unwrap_or_default());
-        }
+        self.store(&SuiteLog::file(&self.check.name), &serde_json::to_vec(&looks.suite).unwrap_or_default());
         let _ended = report.send(looks);
     }
 
     /// Learns how the suite behaves without faults. One that cannot run twice on the same data would seem to fail because of them.
     fn try_suite(&self, trial: &mut Looks) {
+        let mut failing = BTreeSet::new();
+        let mut usual: Option<Ending> = None;
         for _ in 0..2 {
             let begin = Instant::now();
             let failed = self.pass(trial, self.check.timeout);
+            usual = Some(usual.map_or(trial.ending, |first| first.common(trial.ending)));
             trial.suite.baseline.milliseconds = begin.elapsed().as_millis() as u64;
             if trial.is_runner
                 && is_inside()
@@ -73,7 +88,8 @@ impl Watch {
 
             match failed {
                 Some(pass) if pass.has_successes && pass.failures[0].test != UNNAMED => {
-                    trial.suite.baseline.failing.extend(pass.failures.into_iter().map(|it| it.test));
+                    failing.extend(pass.failures.into_iter().flat_map(|failure| failure.full_names));
+                    self.store(log::USUAL_OUTPUT, trial.output.as_bytes());
                 }
                 Some(FailedPass { status, failures, begin, end, .. }) => {
                     trial.violation = Some((format!("{status}\n{}", failures[0].traceback), (begin, end)));
@@ -84,13 +100,17 @@ impl Watch {
                 return;
             }
         }
+
+        // Two flaky tests that have failed in different passes may also fail in one.
+        if let Some(usual) = &mut usual {
+            usual.failed = usual.failed.max(failing.len() as u32);
+        }
+        trial.suite.baseline.failing = failing;
+        trial.suite.baseline.ending = usual;
     }
 
     /// Runs the passes of the main phase. Returns whether all faults are then repaired.
     fn repeat_under_faults(&self, looks: &mut Looks, repaired: &Receiver<PathBuf>) -> bool {
-        while !self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed) {
-            sleep(Duration::from_millis(1));
-        }
         let interval = self.check.suite.interval.filter(|it| looks.is_runner && !it.is_zero());
         let (begin, mut is_first) = (Instant::now(), true);
         let mut pause = if interval.is_some() { Duration::ZERO } else { PAUSE };
@@ -101,13 +121,13 @@ impl Watch {
                 ended => return ended.is_ok(),
             }
             let start = Instant::now();
-            let failed = self.pass(looks, self.check.suite.interrupt.unwrap_or(self.check.timeout));
+            let failed = self.pass(looks, self.check.timeout);
             self.violated.fetch_or(failed.is_some() && self.check.fails_fast, Ordering::Relaxed);
             looks.suite.failed.extend(failed);
             self.jobs.fetch_sub(std::mem::take(&mut is_first).into(), Ordering::Relaxed);
 
             // A suite that was aborted may have left data behind, because of which the next pass would fail.
-            if looks.error.is_some() || self.check.suite.interrupt.is_some() {
+            if looks.error.is_some() {
                 return repaired.recv().is_ok();
             }
             pause = match interval {
@@ -130,18 +150,36 @@ impl Watch {
 
     /// Runs the suite after the repair until it passes, with pauses that add up to the time `within`.
     fn await_recovery(&self, looks: &mut Looks) {
-        let is_control = self.check.suite.interrupt.is_some();
+        let is_control = self.check.suite.control.is_some();
         let tries = if is_control { 2 } else { TRIES[usize::from(!looks.is_runner)] };
         looks.is_repaired = true;
+        let repair = Instant::now();
         for number in 0..tries {
             let (begin, pause) = (Instant::now(), self.check.within * 2 * number / (tries * (tries - 1)));
             while begin.elapsed() < pause && !is_control && !self.abort.load(Ordering::Relaxed) {
                 sleep(PAUSE);
             }
 
+            let delay = repair.elapsed();
             let failed = self.pass(looks, self.check.timeout);
             looks.suite.is_still_failing = failed.is_some();
-            let Some(failed) = failed else { return };
+            looks.suite.recovery = None;
+            if looks.error.is_some() {
+                return;
+            }
+            let Some(failed) = failed else {
+                looks.suite.recovery = Some(RecoveryPass {
+                    delay_ms: delay.as_millis() as u64,
+                    number: number + 1,
+                    ending: looks.ending,
+                    passed: ending::passed_tests(&looks.output),
+                    hides_skipped_tests: ending::hides_skipped_tests(&looks.output),
+                });
+                if looks.suite.shortfall(looks.ending).is_none() {
+                    return;
+                }
+                continue;
+            };
             // Waiting brings no node back. But the first pass may also have met stale connections.
             let is_repeated = number > 0
                 && looks.suite.failed.last().is_some_and(|it| it.failures.len() == failed.failures.len());
@@ -151,7 +189,6 @@ impl Watch {
                 break;
             }
         }
-        looks.suite.set_aside_duplicates();
     }
 
     /// Runs the suite once. Returns the pass if a test has failed that does not also fail without faults.
@@ -169,9 +206,13 @@ impl Watch {
             None => (run(), Answer::Unobserved),
         };
         let end = time(Instant::now());
-        looks.is_runner |= finished
-            .as_ref()
-            .is_ok_and(|it| suite::is_of_runner(&as_shown(&format!("{}\n{}", it.output, it.errors))));
+        looks.output.clear();
+        looks.ending = Ending::default();
+        if let Ok(finished) = &finished {
+            looks.output = as_shown(&format!("{}\n{}", finished.output.trim_end(), finished.errors));
+            looks.ending = ending::read(finished.status.code().unwrap_or(0).cast_unsigned(), &looks.output);
+        }
+        looks.is_runner |= suite::is_of_runner(&looks.output);
 
         let is_late = finished.is_err() && end.since(begin) >= limit;
         let output = match finished.map_or_else(Look::Blind, look::of_suite) {
@@ -193,9 +234,9 @@ impl Watch {
         };
 
         let failed = output.and_then(|output| {
-            let mut pass =
-                FailedPass { is_after_repair: looks.is_repaired, ..FailedPass::new(&output, (begin, end)) };
-            pass.failures.retain(|it| !looks.suite.baseline.failing.contains(&it.test));
+            let mut pass = FailedPass::new(&output, looks.ending, (begin, end));
+            pass.is_after_repair = looks.is_repaired;
+            pass.set_aside(&looks.suite.baseline, &looks.output);
             if !pass.failures.is_empty() && (looks.is_repaired || looks.suite.failed.len() < MAX_OUTPUTS) {
                 pass.file = self.store(&format!("{}/failed-at-{end}.log", log::FOLDER), output.as_bytes());
             }
@@ -212,7 +253,7 @@ impl Watch {
     /// Returns whether a pass that was aborted, or `is_late`, counts as a failure. Otherwise it leaves the run undecided.
     fn is_failure(&self, looks: &Looks, is_late: bool) -> bool {
         let is_expected = self.check.expects_recovery
-            || self.check.suite.interrupt.is_some()
+            || self.check.suite.control.is_some()
             || self.check.in_service.is_some();
         let is_running = self.has_begun.load(Ordering::Relaxed) && !self.abort.load(Ordering::Relaxed);
         // Only virtual time does not depend on the load of the machine.

@@ -8,6 +8,7 @@ mod logs;
 mod probes;
 
 pub use exits::late_exits;
+pub use probes::{FreshValues, is_simple_write};
 
 use super::finding;
 use checkers::{Anomaly, Report, fault_spans};
@@ -25,6 +26,8 @@ use std::time::Duration;
 pub const NAME: &str = "the system recovers";
 /// How long a system may take, unless its nodes may take longer to start.
 pub const PATIENCE: Duration = Duration::from_secs(300);
+/// How long writes are tried where waiting cannot prove that they never succeed again.
+const SHORT_PATIENCE: Duration = Duration::from_secs(30);
 /// The first period for which a system is watched. Each further one is as long as all before it.
 const FIRST_PERIOD: Duration = Duration::from_secs(5);
 
@@ -60,7 +63,9 @@ impl RecoveryCheck<'_> {
         }
         let patience = match &self.patience {
             Ok(patience) => *patience,
-            Err(why) => return self.without_waiting(why),
+            Err(why) => {
+                return self.without_final_reads(why).or_else(|| self.without_writes(why, cluster, stop));
+            }
         };
 
         let (begin, mut prober, mut stalls) =
@@ -153,7 +158,7 @@ impl RecoveryCheck<'_> {
     }
 
     /// Returns the evidence for a run that is unknown anyway, because none of its final reads has succeeded.
-    fn without_waiting(&self, why: &str) -> Option<Report> {
+    fn without_final_reads(&self, why: &str) -> Option<Report> {
         let begin = self.history.began(Phase::Final)?;
         let reads =
             Vec::from_iter(self.history.ops().filter(|op| self.history.entries()[op.invoked].time >= begin));
@@ -166,6 +171,26 @@ impl RecoveryCheck<'_> {
             last.node, last.outcome
         );
         Some(Report::unknown(NAME, summary))
+    }
+
+    /// Returns that the recovery is unknown, if the last write has failed and no node accepts one soon.
+    fn without_writes(&self, why: &str, cluster: &mut dyn Cluster, stop: &AtomicBool) -> Option<Report> {
+        let clients = cluster.client_nodes();
+        let suspects = probes::suspects(self.history, &clients, self.may_write);
+        let mut writes =
+            suspects.into_iter().find(|service| service.is_of_writes() && service.nodes == clients)?;
+
+        let begin = cluster.now();
+        let mut prober = Prober::new(self.history);
+        while !prober.works(&mut writes, cluster) && !stop.load(Ordering::Relaxed) {
+            let waited = cluster.now().since(begin);
+            if waited >= SHORT_PATIENCE {
+                let summary = format!("{} s after the final reads, {writes}, but {why}", waited.as_secs());
+                return Some(Report::unknown(NAME, summary));
+            }
+            self.watch(&mut [], waited.clamp(SHORT_PATIENCE / 300, SHORT_PATIENCE / 10), cluster, stop);
+        }
+        None
     }
 }
 

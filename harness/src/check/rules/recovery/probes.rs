@@ -26,6 +26,12 @@ pub struct Service {
     outcome: Outcome,
 }
 
+impl Service {
+    pub fn is_of_writes(&self) -> bool {
+        self.class == WRITES
+    }
+}
+
 impl Display for Service {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let nodes = Vec::from_iter(self.nodes.iter().map(NodeId::to_string)).join(", ");
@@ -48,6 +54,11 @@ fn class(call: &Call) -> Option<&'static str> {
         Call::Txn { mops } if mops.iter().any(is_write) => Some(WRITES),
         _ => None,
     }
+}
+
+/// Returns whether a call is a single write that a working system accepts.
+pub fn is_simple_write(call: &Call) -> bool {
+    class(call) == Some(WRITES) && !matches!(call, Call::Txn { .. })
 }
 
 fn has_worked(class: &str, outcome: &Outcome) -> bool {
@@ -90,30 +101,44 @@ pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<S
     found
 }
 
+/// The values that follow all that a history has written.
+pub struct FreshValues(i64);
+
+impl FreshValues {
+    pub fn after(history: &History) -> FreshValues {
+        let mut largest = 0;
+        for op in history.ops() {
+            each_value(&mut op.call.clone(), |written| largest = largest.max(written.0));
+        }
+        FreshValues(largest)
+    }
+
+    /// Lets a call write new values. A system may refuse a duplicate.
+    pub fn renew(&mut self, call: &mut Call) {
+        each_value(call, |value| {
+            self.0 = self.0.wrapping_add(1);
+            *value = Value(self.0);
+        });
+    }
+}
+
 /// Makes calls that no history records.
 pub struct Prober {
     process: ProcessId,
-    value: i64,
+    values: FreshValues,
 }
 
 impl Prober {
     pub fn new(history: &History) -> Prober {
-        let mut value = 0;
-        for op in history.ops() {
-            each_value(&mut op.call.clone(), |written| value = value.max(written.0));
-        }
-        Prober { process: history.ops().map(|op| op.process).max().unwrap_or(ProcessId(0)), value }
+        let process = history.ops().map(|op| op.process).max().unwrap_or(ProcessId(0));
+        Prober { process, values: FreshValues::after(history) }
     }
 
     /// Returns whether a service works, or whether that cannot be tried.
     pub fn works(&mut self, service: &mut Service, cluster: &mut dyn Cluster) -> bool {
         let may_refer = service.nodes.len() < cluster.client_nodes().len();
         for node in service.nodes.clone() {
-            // A system may refuse a duplicate.
-            each_value(&mut service.call, |value| {
-                self.value = self.value.wrapping_add(1);
-                *value = Value(self.value);
-            });
+            self.values.renew(&mut service.call);
             let Some(outcome) = self.call(node, service.call.clone(), cluster) else { return true };
             if has_worked(service.class, &outcome)
                 || may_refer && matches!(outcome, Outcome::Fail(FailReason::NotLeader { .. }))

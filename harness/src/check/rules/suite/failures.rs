@@ -1,9 +1,11 @@
 //! Reads from the output of a test runner which tests have failed, how, and where.
 
+use super::names::{self, FullNames, Reported};
 use super::plain;
 use crate::check::signs::masked;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 /// The name of the test if the output names none.
@@ -17,7 +19,11 @@ const MAX_FAILURES: usize = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
+    /// The name under which the runner reports it. Known findings have this name.
     pub test: String,
+    /// The full names of the test and of its failed subtests. There are none if the test is [`UNNAMED`].
+    #[serde(default)]
+    pub full_names: BTreeSet<String>,
     /// The type of the exception and the place of the assertion; or, for an unnamed test, its last line without numbers.
     pub kind: String,
     /// The part of the output that belongs to it.
@@ -25,6 +31,33 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Returns the failure of a command that names no test.
+    pub fn unnamed(output: &str) -> Failure {
+        Failure {
+            test: UNNAMED.to_owned(),
+            full_names: BTreeSet::new(),
+            // None, one and many are different mistakes.
+            kind: masked(last_line(output), &["0", "1"]).chars().take(LONGEST_LINE).collect(),
+            traceback: excerpt(output, [0, SHOWN[0] + SHOWN[1]]),
+        }
+    }
+
+    /// Returns whether these full names include all of this failure. One without a name is never among them.
+    pub fn is_among(&self, full_names: &BTreeSet<String>) -> bool {
+        !self.full_names.is_empty() && self.full_names.is_subset(full_names)
+    }
+
+    /// Returns the words of its error message without numbers, except for the statuses of HTTP's errors.
+    pub fn message_words(&self) -> BTreeSet<&str> {
+        let message = exception(&self.traceback).map_or(&*self.traceback, |(_, message)| message);
+        let words = message.split(|character: char| !character.is_alphanumeric());
+        let telling = words.filter(|word| match word.parse::<u16>() {
+            Ok(number) => matches!(number, 400..=431 | 500..=504),
+            Err(_) => word.len() > 1 && word.chars().all(char::is_alphabetic),
+        });
+        telling.collect()
+    }
+
     /// Returns whether the test could not reach the system, or got no answer.
     pub fn is_of_connection(&self) -> bool {
         self.kind == CONNECTION_ERROR || is_connection_error(&self.kind)
@@ -37,40 +70,61 @@ struct Runner {
     failed: Regex,
     /// A line after which the output of one test follows. Without the group, it only ends such an output.
     heading: Regex,
+    full_names: FullNames,
 }
 
-fn pattern(text: &str) -> Regex {
+pub(super) fn pattern(text: &str) -> Regex {
     Regex::new(&format!("(?m){text}")).expect("the patterns are constant")
 }
 
 static RUNNERS: LazyLock<Vec<Runner>> = LazyLock::new(|| {
-    let runners = [
+    vec![
         // pytest
-        (
-            r"^(?:FAILED|ERROR) ([^ (\n\[]*(?:::|\.py)[^ (\n\[]*(?:\[.*?\])?)(?: |$)",
+        Runner::new(
+            r"^(?:FAILED|ERROR|SUBFAILED.*?) ([^ (\n\[]*(?:::|\.py)[^ (\n\[]*(?:\[.*?\])?)(?: |$)",
             r"^_+ (?:ERROR (?:at [a-z]+ of|collecting) )?([^_ ].*?) _+$|^={3,} |^-+ Captured ",
+            names::of_pytest,
         ),
         // unittest
-        (r"^(?:FAIL|ERROR): ([^ \n]+) \(", r"^(?:FAIL|ERROR): ([^ \n]+) \(.*|^={20,}$|^Ran [0-9]+ test"),
+        Runner::new(
+            r"^(?:FAIL|ERROR): ([^ \n]+) \(",
+            r"^(?:FAIL|ERROR): ([^ \n]+) \(.*|^={20,}$|^Ran [0-9]+ test",
+            names::of_unittest,
+        ),
         // Go, which prints the messages after the result, or with -v before it
-        (r"^--- FAIL: ([^ \n]+) \(", r"^(?:--- [A-Z]+:|=== [A-Z]+) +([^ /\n]+).*|^(?:FAIL|ok)"),
+        Runner::new(
+            r"^--- FAIL: ([^ \n]+) \(",
+            r"^(?:--- [A-Z]+:|=== [A-Z]+) +([^ /\n]+).*|^(?:FAIL|ok)",
+            names::of_go,
+        ),
         // Cargo
-        (r"^test ([^ \n]+) \.\.\. FAILED", r"^---- ([^ \n]+) stdout ----|^failures:"),
-        // Jest and Vitest
-        (r"^  ● (.+ .+)$", r"^  ● (.+)$|^Test Suites:"),
-        (r"^ FAIL  (.+ > .+)$", r"^ FAIL  (.+)$|^ Test Files"),
+        Runner::new(
+            r"^test (.+?)(?: - should panic)? \.\.\. FAILED",
+            r"^---- (.+) stdout ----|^failures:",
+            names::of_cargo,
+        ),
+        // Jest, whose output of a test is under the title `Console`, and Vitest
+        Runner::new(r"^  ● (.+)$", r"^  ● (.+)$|^Test Suites:", names::of_jest),
+        Runner::new(r"^ FAIL  (.+ > .+)$", r"^ FAIL  (.+)$|^ Test Files", names::as_reported),
         // TAP, as Node and Bats print it
-        (
+        Runner::new(
             r"^not ok [0-9]+ (?:- )?([^#\n]*[^#\n ])",
             r"^(?:not )?ok [0-9]+ (?:- )?([^#\n]*[^#\n ]).*|^1\.\.|^# Subtest",
+            names::of_tap,
+        ),
+        // Node's own format, which lists the failed tests at its end
+        Runner::new(
+            r"^test at .*\n✖ (.+) \([0-9.]+ms\)$",
+            r"^✖ (.+) \([0-9.]+ms\)$|^test at |^[ℹ✔▶]",
+            names::of_node,
         ),
         // Maven
-        (
+        Runner::new(
             r"^\[ERROR\] ([^ \n]+) +(?:-- )?Time elapsed.*<<<",
             r"^\[ERROR\] ([^ \n]+) +(?:-- )?Time elapsed.*|^\[INFO\]",
+            names::as_reported,
         ),
-    ];
-    runners.map(|(failed, heading)| Runner { failed: pattern(failed), heading: pattern(heading) }).into()
+    ]
 });
 
 /// Returns the lines of an output as a terminal shows them: without colours, and of a progress bar only its last state.
@@ -90,52 +144,101 @@ pub fn last_line(output: &str) -> &str {
 pub fn read(output: &str) -> Vec<Failure> {
     let mut failures: Vec<Failure> = Vec::new();
     for runner in RUNNERS.iter() {
-        let found = Vec::from_iter(runner.failed.captures_iter(output).take(MAX_FAILURES));
-        let sections = if found.is_empty() { Vec::new() } else { runner.sections(output) };
-        for captures in found {
-            let test = &captures[1];
-            let line =
-                output[captures.get(0).map_or(0, |it| it.start())..].lines().next().unwrap_or_default();
+        let reports = runner.reports(output);
+        if reports.is_empty() {
+            continue;
+        }
+        let sections = runner.sections(output);
+        for (place, reported) in reports.iter().enumerate() {
+            let full_names = (runner.full_names)(reported);
+            if let Some(same) = failures.iter_mut().find(|failure| failure.test == reported.test) {
+                same.full_names.extend(full_names);
+                continue;
+            }
 
             // pytest has `Class.test` in a heading, and `file::Class::test` in its summary.
-            let (file, short) = test
-                .split_once("::")
-                .map_or(("", test.to_owned()), |(file, rest)| (file, rest.replace("::", ".")));
-            let mut own = Vec::from_iter(
-                sections.iter().filter(|(name, _)| *name == test || *name == short).map(|it| it.1),
-            );
-            if own.iter().any(|it| it.contains(file)) {
-                own.retain(|it| it.contains(file));
-            }
-            let traceback = if own.is_empty() { line.to_owned() } else { own.concat() };
-
-            if failures.iter().all(|it| it.test != test) {
-                let errors = Vec::from_iter(
-                    output.lines().filter(|it| own.is_empty() && it.starts_with("E   ")).chain([&*traceback]),
-                );
-                let traceback = errors.join("\n");
-                failures.push(Failure {
-                    test: test.to_owned(),
-                    kind: kind(&traceback, file),
-                    traceback: excerpt(&traceback, SHOWN),
-                });
-            }
+            let (file, short) = match reported.test.split_once("::") {
+                Some((file, rest)) => (file, rest.replace("::", ".")),
+                None => ("", reported.test.to_owned()),
+            };
+            let traceback = match traceback(&sections, reported, file, &short) {
+                Some(traceback) => traceback,
+                None => without_section(output, reported.line, place, reports.len()),
+            };
+            failures.push(Failure {
+                test: reported.test.to_owned(),
+                full_names: full_names.into_iter().collect(),
+                kind: kind(&traceback, file),
+                traceback: excerpt(&traceback, SHOWN),
+            });
         }
     }
 
     if failures.is_empty() {
-        // None, one and many are different mistakes.
-        let kind = masked(last_line(output), &["0", "1"]).chars().take(LONGEST_LINE).collect();
-        failures.push(Failure {
-            test: UNNAMED.to_owned(),
-            kind,
-            traceback: excerpt(output, [0, SHOWN[0] + SHOWN[1]]),
-        });
+        failures.push(Failure::unnamed(output));
     }
     failures
 }
 
+/// Returns where the first failure is reported, or its output begins.
+pub fn start_of_first(output: &str) -> Option<usize> {
+    let runner = RUNNERS.iter().find(|runner| runner.failed.is_match(output))?;
+    let reported = runner.failed.find(output)?.start();
+    let heading = runner.heading.captures_iter(output).find(|heading| heading.get(1).is_some());
+    Some(heading.and_then(|heading| heading.get(0)).map_or(reported, |heading| heading.start().min(reported)))
+}
+
+/// Returns the sections of a test and of its subtests; `None` if it has none.
+fn traceback(sections: &[(&str, &str)], reported: &Reported<'_>, file: &str, short: &str) -> Option<String> {
+    let has_subtests = reported.line.starts_with("SUBFAILED");
+    let mut own = Vec::new();
+    for (name, text) in sections {
+        let is_of_subtest =
+            has_subtests && name.strip_prefix(short).is_some_and(|rest| rest.starts_with(' '));
+        if *name == reported.test || *name == short || is_of_subtest {
+            own.push(*text);
+        }
+    }
+    if own.iter().any(|text| text.contains(file)) {
+        own.retain(|text| text.contains(file));
+    }
+    if own.is_empty() { None } else { Some(own.concat()) }
+}
+
+/// Returns what an output without sections has about the failure that this `line` reports, at this `place` among `count` failures.
+fn without_section(output: &str, line: &str, place: usize, count: usize) -> String {
+    // `pytest --tb=line` has one such line for each failure, in their order.
+    static ONE_LINE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^[^ \n]+\.py:[0-9]+: .*$"));
+    let places: Vec<&str> = ONE_LINE.find_iter(output).map(|found| found.as_str()).collect();
+    let mut lines: Vec<&str> = output.lines().filter(|line| line.starts_with("E   ")).collect();
+    if places.len() == count {
+        lines.push(places[place]);
+    }
+    lines.push(line);
+    lines.join("\n")
+}
+
 impl Runner {
+    fn new(failed: &str, heading: &str, full_names: FullNames) -> Runner {
+        Runner { failed: pattern(failed), heading: pattern(heading), full_names }
+    }
+
+    /// Returns the lines that report failures.
+    fn reports<'o>(&self, output: &'o str) -> Vec<Reported<'o>> {
+        let mut reports = Vec::new();
+        for name in
+            self.failed.captures_iter(output).filter_map(|captures| captures.get(1)).take(MAX_FAILURES)
+        {
+            let start = output[..name.start()].rfind('\n').map_or(0, |end| end + 1);
+            let (before, rest) = output.split_at(start);
+            let line = rest.lines().next().unwrap_or_default();
+            if line != "  ● Console" {
+                reports.push(Reported { test: name.as_str(), before, line, after: &rest[line.len()..] });
+            }
+        }
+        reports
+    }
+
     /// Returns the name and the output of each test that has a heading.
     fn sections<'o>(&self, output: &'o str) -> Vec<(&'o str, &'o str)> {
         let headings =
@@ -172,8 +275,8 @@ fn is_connection_error(text: &str) -> bool {
     SIGNS.iter().any(|sign| text.contains(sign))
 }
 
-/// Returns the type of the last exception in a traceback, and the place in the test from which it came.
-fn kind(traceback: &str, file_of_test: &str) -> String {
+/// Returns the type of the last exception in a traceback, and the rest of its line.
+fn exception(traceback: &str) -> Option<(&str, &str)> {
     static EXCEPTION: LazyLock<Regex> = LazyLock::new(|| {
         let name = r"(?:[a-z_0-9]+\.)*([A-Z][A-Za-z0-9]*)";
         let usual = r"(?:[a-z_0-9]+\.)*((?:[A-Z][A-Za-z0-9]*)?(?:Error|Exception))";
@@ -181,16 +284,19 @@ fn kind(traceback: &str, file_of_test: &str) -> String {
             r"^E +(assert) |^E +{name}:|(?:^|^E +|^    | - |name: '){usual}(?:[:']|$)| - (assert) "
         ))
     });
+    // The databases of Python add lines such as `DETAIL:` to their messages.
+    let names = EXCEPTION.captures_iter(traceback).filter_map(|it| it.iter().skip(1).flatten().next());
+    let last = names.filter(|name| name.as_str().contains(char::is_lowercase)).last()?;
+    let name = if last.as_str() == "assert" { "AssertionError" } else { last.as_str() };
+    Some((name, traceback[last.start()..].lines().next().unwrap_or_default()))
+}
+
+/// Returns the type of the last exception in a traceback, and the place in the test from which it came.
+fn kind(traceback: &str, file_of_test: &str) -> String {
     static PLACE: LazyLock<Regex> = LazyLock::new(|| {
         pattern(r#"([-A-Za-z0-9_./]+\.(?:py|go|rs|[cm]?js|tsx?|java|kt|bats))(?::|", line |, line )([0-9]+)"#)
     });
-    // The databases of Python add lines such as `DETAIL:` to their messages.
-    let names = EXCEPTION.captures_iter(traceback).filter_map(|it| it.iter().skip(1).flatten().next());
-    let exception = names.filter(|it| it.as_str().contains(char::is_lowercase)).last();
-    let name = exception
-        .map_or("a failure", |it| if it.as_str() == "assert" { "AssertionError" } else { it.as_str() });
-    let message =
-        exception.map_or(traceback, |it| traceback[it.start()..].lines().next().unwrap_or_default());
+    let (name, message) = exception(traceback).unwrap_or(("a failure", traceback));
     if name == "URLError" || name != "AssertionError" && is_connection_error(message) {
         return CONNECTION_ERROR.to_owned();
     }

@@ -5,36 +5,28 @@
 
 use super::super::finding::{anomaly, faults_between};
 use super::failures::{self, CONNECTION_ERROR, Failure, UNNAMED};
-use crate::check::fault_results::FaultAttempt;
 use crate::check::signs::masked;
-use crate::spec::rules::Check;
-use crate::spec::suite::Baseline;
+use crate::spec::rules::{Check, OF_COMMAND};
+use crate::spec::suite::{Baseline, Ending};
 use crate::store::files;
-use checkers::{Anomaly, Report};
+use checkers::own_model::{NOT_RECOVERED, RECOVERED};
+use checkers::{Anomaly, Report, Verdict};
 use history::{History, Time};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
 
-/// The folder of a run with the outputs of failed passes, and the file in it with the log of the command after `--`.
+/// The folder of a run with the logs of its suites, and the outputs of failed passes.
 pub const FOLDER: &str = "suite";
-pub const FILE: &str = "suite/passes.json";
+/// The output of a pass without faults, if tests are set aside.
+pub const USUAL_OUTPUT: &str = "suite/without-faults.log";
+/// The name of the measure with the number of tests that the suite executes without faults.
+pub const EXECUTED: &str = "tests";
 /// How the explanation of each failure of a command begins, and what precedes the last line of its output there.
 pub const OF_SUITE: &str = "The command ran from";
 const LAST_LINE: &str = "Its last line: ";
 const DURING: &str = "during a fault";
 const AFTER: &str = "after the repair";
-/// What a test says if the object that it wants to create is still there.
-const OF_LEFTOVERS: [&str; 7] = [
-    "already exist",
-    "duplicate key",
-    "duplicate entry",
-    "uniqueviolation",
-    "unique constraint",
-    "409 ==",
-    "conflict",
-];
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SuiteLog {
@@ -42,8 +34,25 @@ pub struct SuiteLog {
     pub failed: Vec<FailedPass>,
     /// Whether the last pass of the run is the last of these.
     pub is_still_failing: bool,
-    /// The tests that fail because of what an interrupted pass has left behind.
+    /// The full names of the tests that fail because of what an interrupted pass has left behind.
     pub leftovers: BTreeSet<String>,
+    /// The tests that may do so, although no control run has shown it.
+    #[serde(default)]
+    pub doubtful: BTreeSet<String>,
+    /// The last pass, if it came after the repair and has no failure that counts.
+    #[serde(default)]
+    pub recovery: Option<RecoveryPass>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RecoveryPass {
+    /// How long after the first pass after the repair it has begun, and its number among these passes.
+    pub delay_ms: u64,
+    pub number: u32,
+    pub ending: Ending,
+    /// The tests that it names as passed.
+    pub passed: BTreeSet<String>,
+    pub hides_skipped_tests: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -59,11 +68,13 @@ pub struct FailedPass {
     /// The file with its whole output.
     pub file: Option<String>,
     pub failures: Vec<Failure>,
+    #[serde(default)]
+    pub ending: Ending,
 }
 
 impl FailedPass {
     /// Reads the status of a command in the first line of a text, and its output in the others.
-    pub fn new(text: &str, (begin, end): (Time, Time)) -> FailedPass {
+    pub fn new(text: &str, ending: Ending, (begin, end): (Time, Time)) -> FailedPass {
         let (status, output) = text.split_once('\n').unwrap_or((text, ""));
         FailedPass {
             begin,
@@ -74,6 +85,18 @@ impl FailedPass {
             has_successes: super::has_successes(output),
             file: None,
             failures: failures::read(output),
+            ending,
+        }
+    }
+
+    /// Leaves out the tests that also fail without faults. `output` is that of this pass.
+    pub fn set_aside(&mut self, baseline: &Baseline, output: &str) {
+        let Some(usual) = baseline.ending else {
+            return self.failures.retain(|failure| !baseline.failing.contains(&failure.test));
+        };
+        self.failures.retain(|failure| !failure.is_among(&baseline.failing));
+        if self.failures.is_empty() && self.ending.has_more_failures(usual) {
+            self.failures.push(Failure::unnamed(output));
         }
     }
 
@@ -96,6 +119,11 @@ fn parts(name: &str) -> Option<(&str, &str)> {
     name.split_once(" [").filter(|_| is_failure)
 }
 
+/// Returns the test that the name of an anomaly reports as failed, unless that has no name.
+pub fn failed_test(name: &str) -> Option<&str> {
+    parts(name).map(|(test, _)| test).filter(|test| *test != UNNAMED)
+}
+
 /// Returns whether a name or a symptom is that of a test which could not reach the system during a fault.
 pub fn is_outage(name: &str) -> bool {
     parts(name).is_some_and(|(_, rest)| rest == format!("{CONNECTION_ERROR}; {DURING}]"))
@@ -114,69 +142,126 @@ pub fn earlier_messages(Anomaly { name, story, .. }: &Anomaly) -> Option<[String
 }
 
 impl SuiteLog {
-    pub fn read(run: &Path) -> Option<SuiteLog> {
-        serde_json::from_slice(&files::optional(files::read(run, FILE))?).ok()
+    /// Returns the name of the file with the log of the check with this name.
+    pub fn file(check: &str) -> String {
+        if check == OF_COMMAND {
+            format!("{FOLDER}/passes.json")
+        } else {
+            format!("{FOLDER}/passes-{:08x}.json", xxhash_rust::xxh3::xxh3_64(check.as_bytes()) as u32)
+        }
     }
 
-    /// Returns the failures of the last pass, which came after the repair.
+    pub fn read(run: &Path, check: &str) -> Option<SuiteLog> {
+        serde_json::from_slice(&files::optional(files::read(run, &SuiteLog::file(check)))?).ok()
+    }
+
+    /// Returns the last pass of the run, if it has failed.
+    pub(super) fn last_if_failing(&self) -> Option<&FailedPass> {
+        if self.is_still_failing { self.failed.last() } else { None }
+    }
+
+    /// Returns the failures of the last pass that are no leftovers.
+    pub(super) fn unexplained(&self) -> impl Iterator<Item = (&FailedPass, &Failure)> {
+        let last = self.last_if_failing().into_iter();
+        let failures = last.flat_map(|pass| pass.failures.iter().map(move |failure| (pass, failure)));
+        failures.filter(|(_, failure)| !failure.is_among(&self.leftovers))
+    }
+
+    /// Returns those of them for which the system is to blame.
     fn lasting(&self) -> impl Iterator<Item = (&FailedPass, &Failure)> {
-        let last = self.failed.last().filter(|_| self.is_still_failing).into_iter();
-        last.flat_map(|pass| pass.failures.iter().map(move |it| (pass, it)))
-            .filter(|(_, it)| !self.leftovers.contains(&it.test))
+        self.unexplained().filter(|(_, failure)| !self.doubtful.contains(&failure.test))
     }
 
-    /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server unreachable.
-    pub fn may_have_leftovers(&self) -> bool {
-        self.lasting().any(|(_, it)| !it.is_of_connection())
+    /// Returns whether the test with this short name is set aside, or one of its namesakes or subtests.
+    pub fn has_set_aside(&self, test: &str) -> bool {
+        self.baseline.failing.iter().chain(&self.leftovers).any(|full_name| {
+            full_name.match_indices(test).any(|(start, _)| {
+                let is_part = |character: char| character.is_alphanumeric() || character == '_';
+                !full_name[..start].ends_with(is_part)
+                    && !full_name[start + test.len()..].starts_with(is_part)
+            })
+        })
     }
 
-    /// Returns how long each pass had run when the fault came under which it failed.
-    pub fn interruptions(&self, faults: &[FaultAttempt]) -> Vec<Duration> {
-        let faults =
-            || faults.iter().filter(|it| it.result != "skipped" && it.label() != history::internal::HOLD);
-        let moment = |pass: &FailedPass| {
-            let first = faults().map(|it| it.at).filter(|at| (pass.begin..pass.end).contains(at)).min();
-            first.map(|at| at.since(pass.begin))
-        };
-
-        // A fault of requests is in force before it hits one, which may be any.
-        let under_faults = || self.failed.iter().filter(|pass| !pass.is_after_repair);
-        let has_requests = under_faults().count() > 0 && faults().any(|it| it.label() == "request");
-        let middle = has_requests.then(|| Duration::from_millis(self.baseline.milliseconds / 2));
-        under_faults().filter_map(moment).chain(middle).collect()
+    /// Returns why a pass with this ending does not show that all tests pass again, although it names no further failure.
+    pub fn shortfall(&self, ending: Ending) -> Option<String> {
+        let usual = self.baseline.ending?;
+        if ending.executed < usual.executed {
+            return Some(format!(
+                "it ran {} tests without faults, but only {} after the repair; let tests fail instead of being skipped",
+                usual.executed, ending.executed
+            ));
+        }
+        if ending.code != 0 && !self.is_still_failing && ending.has_other_lines(usual) {
+            return Some(format!(
+                "the tests that are set aside may hide another failure, because the output differs from {USUAL_OUTPUT}; fix or \
+                 deselect these tests"
+            ));
+        }
+        None
     }
 
-    /// Sets aside the tests that go on failing in the same way in a run without faults, whose suite was interrupted.
-    pub fn set_aside_like(&mut self, control: &SuiteLog) {
-        let of_control = control.failed.last().filter(|_| control.is_still_failing);
-        let is_alike = |own: &Failure| {
-            of_control
-                .iter()
-                .flat_map(|it| &it.failures)
-                .any(|it| (&it.test, &it.kind) == (&own.test, &own.kind))
+    /// Returns the evidence that each test that passed before the faults passes again, or what is missing.
+    fn recovery_evidence(&self) -> Result<String, String> {
+        const REMEDY: &str = "let tests use new ids, or clean up first";
+        if let Some((pass, failure)) = self.unexplained().next() {
+            let file = pass.file.as_deref().unwrap_or(FOLDER);
+            return Err(format!(
+                "{} after the repair, and an interrupted pass may be to blame or not; see {file}, and {REMEDY}",
+                if failure.test == UNNAMED {
+                    "it fails".to_owned()
+                } else {
+                    format!("{} fails", failure.test)
+                }
+            ));
+        }
+        if let Some(last) = self.last_if_failing() {
+            if !last.has_successes {
+                return Err(format!("no test is left to show a recovery; {REMEDY}"));
+            }
+            return self
+                .shortfall(last.ending)
+                .map_or(Ok("all but those that are set aside".to_owned()), Err);
+        }
+
+        let pass = self.recovery.as_ref().ok_or("no pass has ended after the repair")?;
+        if let Some(why) = self.shortfall(pass.ending) {
+            return Err(why);
+        }
+        let mut evidence = match pass.number {
+            1 => "in the first pass after the repair".to_owned(),
+            number => {
+                format!("only after {:.1} s, in pass {number} after the repair", pass.delay_ms as f64 / 1e3)
+            }
         };
-        let tests =
-            Vec::from_iter(self.lasting().filter(|(_, it)| is_alike(it)).map(|(_, it)| it.test.clone()));
-        self.leftovers.extend(tests);
+        if pass.hides_skipped_tests {
+            evidence += "; without -v, Go does not report skipped tests";
+        }
+        if pass.ending.code != 0 {
+            evidence +=
+                "; while tests are set aside, a further failure shows only by its output or its exit code";
+        }
+        Ok(evidence)
     }
 
-    /// Sets aside the tests that a fault has interrupted, and that now say that their data exists already.
-    pub fn set_aside_duplicates(&mut self) {
-        let earlier = self.failed.iter().filter(|pass| !pass.is_after_repair).flat_map(|pass| &pass.failures);
-        let is_duplicate = |failure: &Failure| {
-            let errors = failure
-                .traceback
-                .lines()
-                .filter(|it| it.starts_with("E "))
-                .chain([failures::last_line(&failure.traceback)]);
-            errors.map(str::to_lowercase).any(|line| OF_LEFTOVERS.iter().any(|it| line.contains(it)))
-        };
-        let is_leftover = |own: &Failure| {
-            is_duplicate(own) && earlier.clone().any(|it| it.test == own.test && !is_duplicate(it))
-        };
-        let tests =
-            Vec::from_iter(self.lasting().filter(|(_, it)| is_leftover(it)).map(|(_, it)| it.test.clone()));
-        self.leftovers.extend(tests);
+    /// Adds to the report of the suite whether it has shown a recovery. Without that, it is not valid.
+    pub fn with_recovery(&self, mut report: Report) -> Report {
+        if let Some(usual) = self.baseline.ending.filter(|usual| usual.executed > 0) {
+            report = report.measure(EXECUTED, usual.executed);
+        }
+        if self.lasting().next().is_some() {
+            return report;
+        }
+        match self.recovery_evidence() {
+            Ok(evidence) => report.measure(RECOVERED, evidence),
+            Err(why) => {
+                if report.verdict == Verdict::Valid {
+                    report.verdict = Verdict::Unknown;
+                    report.summary = format!("{why}{}", self.remarks());
+                }
+                report.measure(NOT_RECOVERED, why)
+            }
+        }
     }
 
     /// Names the tests that are set aside, as the end of a summary.
@@ -186,8 +271,8 @@ impl SuiteLog {
             (&self.leftovers, "failing on what an interrupted pass left behind"),
         ];
         let named = groups.iter().filter(|(tests, _)| !tests.is_empty()).map(|(tests, why)| {
-            let names = tests.iter().map(|it| if it == UNNAMED { "the whole command" } else { it });
-            format!("; set aside as {why}: {}", Vec::from_iter(names).join(", "))
+            let names: Vec<&str> = tests.iter().map(String::as_str).collect();
+            format!("; set aside as {why}: {}", names.join(", "))
         });
         named.collect()
     }
@@ -195,7 +280,7 @@ impl SuiteLog {
     /// Returns the failures that `--expect recovery` excuses although they could be wrong results.
     pub fn excused(&self) -> BTreeSet<String> {
         let is_lasting =
-            |own: &Failure| self.lasting().any(|(_, it)| (&it.test, &it.kind) == (&own.test, &own.kind));
+            |own: &Failure| self.unexplained().any(|(_, it)| (&it.test, &it.kind) == (&own.test, &own.kind));
         let name = |it: &Failure| match (it.test == UNNAMED, it.kind.is_empty()) {
             (true, true) => "a failure without output".to_owned(),
             (true, false) => format!("the failure {:?}", it.kind),
@@ -205,7 +290,7 @@ impl SuiteLog {
 
         let failures = self.failed.iter().flat_map(|pass| &pass.failures);
         failures
-            .filter(|it| !it.is_of_connection() && !self.leftovers.contains(&it.test) && !is_lasting(it))
+            .filter(|it| !it.is_of_connection() && !it.is_among(&self.leftovers) && !is_lasting(it))
             .map(name)
             .collect()
     }
@@ -246,19 +331,22 @@ impl SuiteLog {
         }
 
         let first = self.failed[0].end;
-        let summary = match (is_broken, self.is_still_failing) {
-            (true, _) => format!("still broken after the repair; it first failed at {first}{remarks}"),
-            (false, true) if !last.has_successes => {
-                format!("failed at {first} during a fault, and no test is left to show a recovery{remarks}")
-            }
-            (false, _) => format!("first failed at {first} during a fault, then recovered{remarks}"),
+        let summary = if is_broken {
+            format!("still broken after the repair; it first failed at {first}{remarks}")
+        } else if self.recovery_evidence().is_err() {
+            format!("first failed at {first} during a fault, and its recovery is unknown{remarks}")
+        } else {
+            let delay = self.recovery.as_ref().filter(|pass| pass.number > 1);
+            let delay = delay.map(|pass| format!(" {:.1} s after the repair", pass.delay_ms as f64 / 1e3));
+            format!(
+                "first failed at {first} during a fault, then recovered{}{remarks}",
+                delay.unwrap_or_default()
+            )
         };
-        Some(match anomalies.is_empty() {
-            false => Report::invalid(&check.name, summary, anomalies),
-            true if self.is_still_failing && !last.has_successes => {
-                Report::unknown(&check.name, summary + "; let tests use new ids, or clean up first")
-            }
-            true => Report::valid(&check.name, summary + &self.remark_on_excused()),
-        })
+        if anomalies.is_empty() {
+            Some(Report::valid(&check.name, summary + &self.remark_on_excused()))
+        } else {
+            Some(Report::invalid(&check.name, summary, anomalies))
+        }
     }
 }

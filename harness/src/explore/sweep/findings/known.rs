@@ -21,7 +21,7 @@ const MAX_BYTES: u64 = 16 << 20;
 pub struct Entry {
     pub reason: String,
     pub system: String,
-    /// In these, `*` stands for any text.
+    /// In these, `*` stands for any text, and [`NUMBER`] for any number.
     pub symptoms: Vec<String>,
     /// The faults that a run must have had. It is never optional, so that a lost line cannot widen an entry.
     pub needs: Vec<String>,
@@ -38,6 +38,41 @@ pub struct Entry {
     /// The further symptoms whose smallest runs have had its place in this sweep.
     #[serde(skip)]
     pub recognised: Vec<String>,
+    /// Whether its stored run has passed in this sweep.
+    #[serde(skip)]
+    pub is_gone: bool,
+}
+
+/// What stands for a number in the symptoms of an entry. Those of a run have `*` for each number but 0 and 1.
+const NUMBER: &str = "<number>";
+
+/// Returns the symptom of a run as an entry has it.
+pub fn with_number_wildcards(symptom: &str) -> String {
+    // Beside a number that varies, a 1 is chance too.
+    let has_varying_number = symptom.contains('*');
+    let mut replaced = String::new();
+    for (start, character) in symptom.char_indices() {
+        let end = start + character.len_utf8();
+        let is_alone = !symptom[..start]
+            .ends_with(|before: char| before.is_alphanumeric() || "_:.".contains(before))
+            && !symptom[end..].starts_with(|after: char| after.is_alphanumeric() || after == '_');
+        if character == '*' || character == '1' && is_alone && has_varying_number {
+            replaced += NUMBER;
+        } else {
+            replaced.push(character);
+        }
+    }
+    replaced
+}
+
+/// Returns whether a symptom of a run is one that a pattern of an entry describes.
+fn matches_symptom(pattern: &str, symptom: &str) -> bool {
+    if !pattern.contains(NUMBER) {
+        return matches_pattern(pattern, symptom);
+    }
+    let parts = pattern.split('*').map(|part| regex::escape(part).replace(NUMBER, r"(?:\*|[0-9]+)"));
+    let expression = format!("^{}$", parts.collect::<Vec<_>>().join(".*"));
+    regex::Regex::new(&expression).is_ok_and(|expression| expression.is_match(symptom))
 }
 
 #[derive(Deserialize)]
@@ -130,17 +165,23 @@ impl Entry {
         self.system.trim_start_matches("./") == system.trim_start_matches("./")
     }
 
+    pub fn is_same(&self, other: &Entry) -> bool {
+        (&self.reason, &self.system, &self.symptoms, &self.needs)
+            == (&other.reason, &other.system, &other.symptoms, &other.needs)
+    }
+
     pub fn has(&self, symptom: &str) -> bool {
         self.lists(symptom)
             || self.symptoms.iter().chain(&self.recognised).any(|own| family(own) == family(symptom))
     }
 
     pub fn lists(&self, symptom: &str) -> bool {
-        self.symptoms.iter().any(|own| own == symptom || matches_pattern(own, symptom))
+        self.symptoms.iter().any(|own| own == symptom || matches_symptom(own, symptom))
     }
 
     pub fn explains(&self, line: &TestLine, symptom: &str) -> bool {
-        self.is_of(&line.subject.system)
+        !self.is_gone
+            && self.is_of(&line.subject.system)
             && (self.has(symptom)
                 || self.has_earlier_name(line, symptom)
                 || self.has_consequence(line, symptom))
@@ -212,6 +253,18 @@ mod tests {
             lines.map(|(symptoms, faults)| known.excuses(&TestLine::showing(1, symptoms, faults))),
             [true, false, false]
         );
+    }
+
+    #[test]
+    fn a_masked_number_matches_only_numbers() {
+        let proposed = with_number_wildcards("suite: t1 [went from * to 1 at a.py:1]");
+        assert_eq!(proposed, "suite: t1 [went from <number> to <number> at a.py:1]");
+        for (end, matches) in [("*", true), ("1", true), ("0", true), ("nothing", false), ("* or *", false)] {
+            let symptom = format!("suite: t1 [went from * to {end} at a.py:1]");
+            assert_eq!(matches_symptom(&proposed, &symptom), matches, "{symptom}");
+        }
+        assert!(matches_symptom("suite: * [got <number>]", "suite: any test [got *]"));
+        assert!(matches_symptom("suite: got *", "suite: got any words"));
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub const FILE: &str = "triage.json";
 pub struct Triage {
     pub known: Known,
     pub shrunk: Vec<Shrunk>,
-    /// The known findings that no test has shown, and what became of them.
+    /// The known findings, and what their stored runs have shown.
     pub retried: Vec<(Entry, State)>,
     /// What a search has reached, as text.
     pub places: String,
@@ -116,7 +116,7 @@ impl Finding<'_> {
                 .symptoms
                 .iter()
                 .filter(|it| families.insert(family(it)))
-                .map(|it| (*it).to_owned())
+                .map(|symptom| known::with_number_wildcards(symptom))
                 .collect(),
             needs: self.smallest.iter().flat_map(|(_, needs)| needs.clone()).collect(),
             place: self.place().cloned(),
@@ -124,6 +124,7 @@ impl Finding<'_> {
             seen: of.map(|of| frequency::Seen::of(&self.runs, of)),
             exceeded_by: BTreeSet::new(),
             recognised: Vec::new(),
+            is_gone: false,
         }
     }
 }
@@ -147,6 +148,20 @@ impl Triage {
             (all.known, all.places) = (known, places);
         }
         all
+    }
+
+    /// Returns what the stored run of a known finding has shown.
+    pub fn retried_state(&self, entry: &Entry) -> Option<State> {
+        let same = self.retried.iter().filter(|(other, _)| other.is_same(entry));
+        same.map(|(_, state)| state.clone()).min()
+    }
+
+    /// Keeps the known findings whose stored runs pass from excusing anything.
+    pub fn withdraw_gone(&mut self) {
+        for place in 0..self.known.0.len() {
+            let state = self.retried_state(&self.known.0[place]);
+            self.known.0[place].is_gone = matches!(state, Some(State::Gone(_)));
+        }
     }
 
     /// Withdraws the excuse of runs that are far more frequent than the known findings were.
@@ -200,12 +215,7 @@ impl Triage {
             let shows = |line: &&TestLine| {
                 line.verdict == Conclusion::Invalid && line.symptoms().any(|it| entry.explains(line, it))
             };
-            let retried = self
-                .retried
-                .iter()
-                .filter(|(it, _)| (&it.reason, &it.symptoms) == (&entry.reason, &entry.symptoms))
-                .map(|it| it.1.clone())
-                .min();
+            let retried = self.retried_state(entry);
             match results.iter().filter(shows).count() {
                 0 => retried.unwrap_or_else(|| State::NotSeen("its run was not tried again".to_owned())),
                 runs => State::StillThere(runs),

@@ -1,4 +1,4 @@
-//! Tries the stored runs of the known findings that no test of a sweep has shown.
+//! Tries the stored runs of the known findings. One whose run passes cannot be the cause of other failures.
 
 use super::known::Entry;
 use super::{State, Triage};
@@ -34,12 +34,14 @@ impl Sweep {
         listener: &dyn Listener,
     ) {
         triage.retried.clear();
-        let unseen =
-            triage.states(results).into_iter().filter(|(_, state)| matches!(state, State::NotSeen(_)));
-        triage.retried = Vec::from_iter(unseen.map(|(entry, _)| {
+        let entries: Vec<Entry> =
+            triage.states(results).into_iter().map(|(entry, _)| entry.clone()).collect();
+        for entry in entries {
             listener.status(&format!("trying the run of {}", entry.reason));
-            (entry.clone(), self.retry_one(entry, syntax, stop).unwrap_or_else(State::NotSeen))
-        }));
+            let state = self.retry_one(&entry, syntax, stop).unwrap_or_else(State::NotSeen);
+            triage.retried.push((entry, state));
+        }
+        triage.withdraw_gone();
         listener.status("");
     }
 
@@ -65,7 +67,7 @@ impl Sweep {
         let spec =
             TestSpec { system, on, bug, store, ..stored.spec.clone() }.with_files_read().map_err(failed)?;
         match Regression::of(&stored, spec).and_then(|it| it.run(stop, &Silent)).map_err(failed)? {
-            Status::Fixed { runs } => Ok(State::Gone(runs.into())),
+            Status::Fixed { runs, .. } => Ok(State::Gone(runs.into())),
             Status::Undecided(why) => Err(why),
             Status::Failed(run) => {
                 let _kept = std::fs::remove_dir_all(&run.run_directory.path);

@@ -3,13 +3,14 @@
 use super::{Finding, Shrunk, Triage};
 use crate::backends::Cost;
 use crate::check::signs::{self, Signs};
+use crate::explore::shrink::candidate::Candidate;
 use crate::explore::shrink::{Limits, Shrinker};
 use crate::explore::sweep::results::{self, TestLine};
 use crate::explore::sweep::{Sweep, kept_runs};
 use crate::explore::{Conclusion, Listener};
 use crate::recorded::run::RecordedRun;
 use crate::report::course::Course;
-use crate::run::{Executor, Silent};
+use crate::run::{Executor, RunResult, Silent};
 use crate::spec::{TestSpec, passwords};
 use crate::store::files;
 use crate::store::portable::Portable;
@@ -27,6 +28,8 @@ const ROUNDS: usize = 3;
 const RUNS: u32 = 12_000;
 /// The same for runs of servers, each of which takes seconds.
 const RUNS_OF_SERVERS: u32 = 30;
+/// The name of a power cut among faults.
+const POWER_CUT: &str = "crash";
 
 impl Sweep {
     /// Shrinks cheap runs until `stop` becomes true, and returns how many that has kept from their end.
@@ -121,6 +124,7 @@ impl Sweep {
 
         let is_unfinished = search.trials.is_over();
         let strike = search.best.strikes.last().map(|it| it.at.place.to_owned());
+        let smallest = search.best.clone();
         let has_one_fault = search.best.size().1 == 1;
         let rest = if is_unfinished { " (unfinished, `tribunal shrink` goes on)" } else { "" };
         let (size, mut result) = (format!("{}{rest}", search.best), search.finish(&mut Silent).ok()?);
@@ -131,12 +135,15 @@ impl Sweep {
         // leaves needless faults, which only make an entry narrower.
         let left = Signs::of(&result.analysis.reports, &result.history);
         let is_telling = left.symptoms.contains_key(&symptom) && !signs::is_exit(&symptom);
-        let needs = left
-            .faults
-            .iter()
-            .map(|it| signs::group_of(it).to_owned())
-            .filter(|need| (is_telling || is_unfinished) && line.signs.had(need))
-            .collect();
+        let needs_power_cut =
+            left.faults.contains(POWER_CUT) && !shows_with_kills(smallest, &result, &symptom, stop);
+        let mut needs = BTreeSet::new();
+        for fault in &left.faults {
+            let need = if fault == POWER_CUT && needs_power_cut { POWER_CUT } else { signs::group_of(fault) };
+            if (is_telling || is_unfinished) && line.signs.had(need) {
+                needs.insert(need.to_owned());
+            }
+        }
         let course = result.course();
         let place = place_of(&left, course.as_ref()).filter(|_| is_telling && has_one_fault);
         let story = course.iter().flat_map(Course::lines).collect();
@@ -151,6 +158,22 @@ impl Sweep {
             run: result.run_directory.path,
         })
     }
+}
+
+/// Returns whether the smallest run, which has given this result, also has its symptom with kills in place of its power cuts.
+fn shows_with_kills(smallest: Candidate, result: &RunResult, symptom: &str, stop: &AtomicBool) -> bool {
+    let with_kills = smallest.clone().with_kills();
+    if with_kills == smallest {
+        return false;
+    }
+    let Ok(control) = Executor::new(stop).execute(with_kills.applied_to(result.test.clone())) else {
+        return false;
+    };
+    let _kept = std::fs::remove_dir_all(&control.run_directory.path);
+
+    let shown = Signs::of(&control.analysis.reports, &control.history);
+    !shown.faults.contains(POWER_CUT)
+        && shown.symptoms.keys().any(|other| signs::family(other) == signs::family(symptom))
 }
 
 /// Returns where the only fault of a run has met its bug: the place of a hold, or the files that have lost an acknowledged write.

@@ -1,0 +1,92 @@
+//! Decides whether a comparison of two spaces can show the effect of a write. If the write changes only masked fields, all its
+//! pairs agree, whatever they do.
+
+use super::fields::{Comparison, is_within};
+use super::noise::Noise;
+use super::{Evidence, Space, Wait};
+use history::History;
+use std::collections::BTreeSet;
+
+/// The fields that one kind of write has changed.
+#[derive(Debug, Default)]
+pub(super) struct Effects {
+    /// Those whose change a mask would hide.
+    maskable: BTreeSet<String>,
+    /// Those whose change shows despite a mask, such as the length of a list, or a value that the write has supplied.
+    unmaskable: BTreeSet<String>,
+}
+
+impl Effects {
+    /// Compares the looks before and after the last write of a space.
+    pub fn of_last_write(evidence: &Evidence, space: &Space) -> Effects {
+        let mut effects = Effects::default();
+        let (Some(before), Some(after)) = (&space.before, space.looks.last()) else { return effects };
+
+        for difference in evidence.last_differences(space) {
+            if !difference.is_of_times() {
+                effects.maskable.insert(difference.path);
+            }
+        }
+
+        let masks = effects.maskable.clone();
+        let ignored = &evidence.outline.ignore;
+        let masked = Comparison { masks: &masks, ignored, spaces: [space, space], all: &evidence.spaces };
+        for difference in masked.of(after, before) {
+            if masks.contains(&difference.path) {
+                effects.unmaskable.insert(difference.path);
+            } else if !difference.is_of_times() {
+                // It is a number in an answer that is no JSON.
+                effects.maskable.insert(difference.path);
+            }
+        }
+
+        // A write that creates an object makes its reads possible.
+        for read in &after.reads {
+            if before.reads.iter().all(|earlier| earlier.step.text != read.step.text) {
+                effects.unmaskable.insert(format!("{} ", read.step.operation));
+            }
+        }
+        effects
+    }
+
+    pub fn add(&mut self, other: Effects) {
+        self.maskable.extend(other.maskable);
+        self.unmaskable.extend(other.unmaskable);
+    }
+
+    /// Returns whether a write has changed this field.
+    pub fn include(&self, path: &str) -> bool {
+        self.maskable.contains(path)
+    }
+
+    /// Returns whether two spaces are compared in one of these fields.
+    pub fn are_compared(&self, noise: &Noise) -> bool {
+        let unmasked = self.maskable.difference(&noise.masks);
+        unmasked
+            .chain(&self.unmaskable)
+            .any(|path| !is_within(&noise.unsteady, path) && !noise.is_volatile(path))
+    }
+}
+
+/// Returns the fields that serial executions in a history have read, and that are neither masked nor ignored.
+pub fn compared_fields(history: &History) -> BTreeSet<String> {
+    let mut evidence = Evidence::default();
+    for entry in history.entries() {
+        evidence.observe(&entry.event);
+    }
+
+    let Evidence { noise, outline, spaces, .. } = &evidence;
+    let mut fields = BTreeSet::new();
+    for space in spaces.values().filter(|space| !space.is_subject) {
+        let Some(look) = space.look_after(Wait::None) else { continue };
+        let comparison =
+            Comparison { masks: &noise.masks, ignored: &outline.ignore, spaces: [space, space], all: spaces };
+        for read in look.reads.iter().filter(|read| (200..300).contains(&read.answer.status)) {
+            fields.extend(comparison.fields(read));
+        }
+    }
+    fields.retain(|path| {
+        !noise.masks.contains(path) && !is_within(&noise.unsteady, path) && !noise.is_volatile(path)
+    });
+    fields
+}

@@ -1,0 +1,99 @@
+//! Decides whether the system still works after the last fault. Reads of old data do not show that, so the workload repeats some
+//! serial experiments in new spaces. These must get the answers that they got before.
+
+use super::explanation::excerpt;
+use super::space::are_alike;
+use super::{Evidence, Space, Wait};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A space that has had the writes of earlier ones, after the last fault.
+struct Repetition<'e> {
+    space: &'e Space,
+    earlier: Vec<&'e Space>,
+}
+
+impl<'e> Repetition<'e> {
+    fn of(evidence: &'e Evidence, space: &'e Space) -> Option<Repetition<'e>> {
+        if space.epoch != evidence.epoch || space.is_subject || !space.pair.is_empty() {
+            return None;
+        }
+        let others = evidence.serial_spaces(space);
+        let earlier: Vec<&Space> =
+            others.filter(|other| other.epoch < space.epoch && other.is_kept()).collect();
+        if earlier.is_empty() { None } else { Some(Repetition { space, earlier }) }
+    }
+
+    /// Returns whether its writes got the same statuses as before, and have left the same data.
+    fn agrees(&self, evidence: &Evidence, of_process: &BTreeSet<String>) -> bool {
+        let Some(look) = self.space.look_after(Wait::None) else { return false };
+        let has_write = self.space.setup.iter().any(|write| write.answer.is_success());
+        let mut alike = self.earlier.iter().filter(|earlier| are_alike(&earlier.setup, &self.space.setup));
+        has_write
+            && alike.any(|earlier| {
+                let Some(earlier_look) = earlier.look_after(Wait::None) else { return false };
+                let differences = evidence.compare((self.space, look), (earlier, earlier_look));
+                differences
+                    .iter()
+                    .all(|field| evidence.noise.may_explain(field) || of_process.contains(&field.path))
+            })
+    }
+
+    /// Returns whether the write at this place has succeeded in at least two earlier spaces, and failed in none. A write of a name
+    /// that all spaces share succeeds only once.
+    fn had_succeeded(&self, place: usize) -> bool {
+        let has_success =
+            |space: &&Space| space.setup.get(place).is_some_and(|write| write.answer.is_success());
+        self.earlier.len() > 1 && self.earlier.iter().all(has_success)
+    }
+}
+
+/// Returns whether a space repeats an experiment from before the last fault, with the same result.
+pub fn agrees(evidence: &Evidence, space: &Space) -> bool {
+    Repetition::of(evidence, space).is_some_and(|repetition| repetition.agrees(evidence, &BTreeSet::new()))
+}
+
+/// Returns the evidence that the system works after the last fault. `of_process` are the fields that any restart changes.
+///
+/// # Errors
+/// What is missing, if there is no such evidence.
+pub(super) fn assess(evidence: &Evidence, of_process: &BTreeSet<String>) -> Result<String, String> {
+    let spaces = evidence.spaces.values();
+    let repetitions: Vec<Repetition<'_>> =
+        spaces.filter_map(|space| Repetition::of(evidence, space)).collect();
+
+    let mut succeeded = BTreeSet::new();
+    let mut failed = BTreeMap::new();
+    for repetition in &repetitions {
+        for (place, write) in repetition.space.setup.iter().enumerate() {
+            if write.answer.is_success() {
+                succeeded.insert(&write.step.operation);
+            } else if repetition.had_succeeded(place) {
+                failed.insert(&write.step.operation, &write.answer);
+            }
+        }
+    }
+    if let Some((operation, answer)) =
+        failed.into_iter().find(|(operation, _)| !succeeded.contains(operation))
+    {
+        let answer = excerpt(&format!("status {} {}", answer.status, answer.body));
+        return Err(format!(
+            "{operation} succeeded before the last fault, and now gets {answer}; see the nodes' logs"
+        ));
+    }
+
+    let count = repetitions.iter().filter(|repetition| repetition.agrees(evidence, of_process)).count();
+    if let Some(failure) = &evidence.last_silence
+        && count == 0
+    {
+        return Err(format!(
+            "after the last fault, requests end with {}; see the nodes' logs",
+            excerpt(failure)
+        ));
+    }
+    match count {
+        0 if repetitions.is_empty() => Err("no write was repeated after the last fault; raise --time-limit".to_owned()),
+        0 => Err("after the last fault, new writes do not leave the data that they left before; see the nodes' logs"
+            .to_owned()),
+        count => Ok(format!("{count} of {} repeated experiments gave their earlier results", repetitions.len())),
+    }
+}

@@ -1,0 +1,230 @@
+//! Finds data that was written before a fault, and compared after it.
+
+use history::{
+    Call, Event, FailReason, Fault, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Time,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Follows the events of a run, while it goes on or afterwards.
+pub struct DataAcross {
+    /// The kinds of faults for which no such data is known yet, each with its faults that took effect.
+    wanted: BTreeMap<String, Vec<Installed>>,
+    found: BTreeMap<String, String>,
+    /// The open calls, with the times of their invocations.
+    calls: BTreeMap<ProcessId, (Call, Time)>,
+    /// The faults without a result, with the times of their requests.
+    requested: Vec<(Fault, Time)>,
+    client_nodes: BTreeSet<NodeId>,
+    /// `None` stands for all keys together.
+    stored: BTreeMap<Option<Key>, Stored>,
+}
+
+struct Installed {
+    requested: Time,
+    confirmed: Time,
+    /// Whether it has hit only some of the nodes that serve clients.
+    spares_replicas: bool,
+}
+
+/// When the first write of a key was acknowledged, and the last one that has replaced its data.
+#[derive(Clone, Copy)]
+struct Stored {
+    first: Time,
+    current: Time,
+}
+
+/// How an operation uses one key, or all keys.
+#[derive(Clone, Copy)]
+enum Access {
+    /// Its result depends on the data, so a checker compares it.
+    Compares(Option<Key>),
+    Adds(Option<Key>),
+    /// It hides what has become of the earlier data.
+    Replaces(Key),
+}
+
+impl Installed {
+    /// Returns when the data was written whose fate a read of this key shows. The other replicas go on during the fault, so a read of
+    /// later data still shows whether a node has fallen behind.
+    fn written(&self, stored: Stored) -> Option<Time> {
+        let written = if self.spares_replicas { stored.first } else { stored.current };
+        if written < self.requested { Some(written) } else { None }
+    }
+}
+
+impl DataAcross {
+    /// Begins to look for data across the faults of these kinds.
+    pub fn new(kinds: impl IntoIterator<Item = String>) -> DataAcross {
+        DataAcross {
+            wanted: kinds.into_iter().map(|kind| (kind, Vec::new())).collect(),
+            found: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            requested: Vec::new(),
+            client_nodes: BTreeSet::new(),
+            stored: BTreeMap::new(),
+        }
+    }
+
+    /// Describes the first data across a fault of this kind in a history.
+    pub fn find(history: &History, kind: &str) -> Option<String> {
+        let mut data = DataAcross::new([kind.to_owned()]);
+        for entry in history.entries() {
+            data.observe(entry.time, &entry.event);
+        }
+        data.found.remove(kind)
+    }
+
+    /// Returns whether no read can show any more what the faults of this kind have done so far.
+    pub fn is_hopeless(&self, kind: &str) -> bool {
+        let Some(faults) = self.wanted.get(kind) else { return false };
+        let mut keys = self.stored.iter().filter(|(key, _)| key.is_some() || self.stored.len() == 1);
+        !keys.any(|(_, stored)| faults.iter().any(|fault| fault.written(*stored).is_some()))
+    }
+
+    pub fn observe(&mut self, time: Time, event: &Event) {
+        if self.wanted.is_empty() {
+            return;
+        }
+        match event {
+            Event::Invoke { process, node, call } => {
+                self.client_nodes.insert(*node);
+                self.calls.insert(*process, (call.clone(), time));
+            }
+            Event::Complete { process, outcome } => {
+                let Some((call, invoked)) = self.calls.remove(process) else { return };
+                for access in accesses(&call, outcome) {
+                    self.follow(access, invoked, time);
+                }
+            }
+            Event::Inject(fault) if !fault.is_repair() => self.requested.push(((**fault).clone(), time)),
+            Event::Injected { fault, result } => self.follow_result(fault, result, time),
+            _ => {}
+        }
+    }
+
+    fn follow_result(&mut self, fault: &Fault, result: &Injection, confirmed: Time) {
+        let Some(place) = self.requested.iter().position(|(other, _)| other == fault) else { return };
+        let (_, requested) = self.requested.remove(place);
+        if let (Some(faults), Injection::Installed(_)) = (self.wanted.get_mut(fault.label()), result) {
+            let victims: BTreeSet<NodeId> = fault.victims().into_iter().collect();
+            let spares_replicas = victims.is_subset(&self.client_nodes) && victims != self.client_nodes;
+            faults.push(Installed { requested, confirmed, spares_replicas });
+        }
+    }
+
+    fn follow(&mut self, access: Access, invoked: Time, completed: Time) {
+        let new = Stored { first: completed, current: completed };
+        match access {
+            Access::Compares(key) => self.compare(key, invoked),
+            Access::Adds(key) => {
+                self.stored.entry(key).or_insert(new);
+                self.stored.entry(None).or_insert(new);
+            }
+            Access::Replaces(key) => {
+                self.stored.entry(Some(key)).or_insert(new).current = completed;
+                self.stored.entry(None).or_insert(new);
+            }
+        }
+    }
+
+    fn compare(&mut self, key: Option<Key>, read: Time) {
+        let Some(stored) = self.stored.get(&key).copied() else { return };
+        self.wanted.retain(|kind, faults| {
+            let mut earlier = faults.iter().filter(|fault| fault.confirmed <= read);
+            let Some((written, fault)) =
+                earlier.find_map(|fault| Some((fault.written(stored)?, fault.requested)))
+            else {
+                return true;
+            };
+            let data = key.map_or("data".to_owned(), |key| key.to_string());
+            let evidence =
+                format!("{data} was written at {written}, and read at {read} after the fault at {fault}");
+            self.found.insert(kind.clone(), evidence);
+            false
+        });
+    }
+}
+
+fn accesses(call: &Call, outcome: &Outcome) -> Vec<Access> {
+    let key = call.key();
+    if matches!((call, outcome), (Call::Cas { .. }, Outcome::Fail(FailReason::Mismatch { .. }))) {
+        return vec![Access::Compares(key)];
+    }
+    if !outcome.is_ok() {
+        return Vec::new();
+    }
+    match call {
+        Call::Write { key, .. } => vec![Access::Replaces(*key)],
+        Call::Cas { key, .. } => vec![Access::Compares(Some(*key)), Access::Replaces(*key)],
+        Call::Txn { mops } => mops.iter().map(access_of_step).collect(),
+        Call::Add { .. } | Call::Append { .. } | Call::Increment { .. } | Call::Enqueue { .. } => {
+            vec![Access::Adds(key)]
+        }
+        call if call.is_read() => vec![Access::Compares(key)],
+        _ => vec![Access::Compares(key), Access::Adds(key)],
+    }
+}
+
+fn access_of_step(step: &Mop) -> Access {
+    match step {
+        Mop::Read { key } => Access::Compares(Some(*key)),
+        Mop::Write { key, .. } => Access::Replaces(*key),
+        Mop::Append { key, .. } | Mop::Send { key, .. } => Access::Adds(Some(*key)),
+        Mop::Poll => Access::Compares(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use history::{Evidence, Reply, Value};
+
+    /// Returns the events of words such as `w1`, `r1` and `k12`: a write and a read of key 1, and a kill of n1 and n2.
+    fn observed(words: &str) -> DataAcross {
+        let mut events = Vec::new();
+        for (word, node) in words.split(' ').zip([1, 2].into_iter().cycle()) {
+            let numbers: Vec<u16> = word[1..].bytes().map(|digit| u16::from(digit - b'0')).collect();
+            let key = Key(numbers[0].into());
+            let call = match &word[..1] {
+                "w" => Call::Write { key, value: Value(1) },
+                "a" => Call::Add { key, value: Value(1) },
+                "r" => Call::Read { key },
+                _ => {
+                    let fault = Box::new(Fault::Kill { nodes: numbers.into_iter().map(NodeId).collect() });
+                    let result = Box::new(Injection::Installed(Evidence(String::new())));
+                    events.extend([Event::Inject(fault.clone()), Event::Injected { fault, result }]);
+                    continue;
+                }
+            };
+            let process = ProcessId(0);
+            events.push(Event::Invoke { process, node: NodeId(node), call });
+            events.push(Event::Complete { process, outcome: Outcome::Ok(Reply::Done) });
+        }
+
+        let mut data = DataAcross::new(["kill".to_owned()]);
+        for (event, time) in events.iter().zip(0..) {
+            data.observe(Time(time), event);
+        }
+        data
+    }
+
+    #[test]
+    fn only_a_read_of_earlier_data_tests_a_kill() {
+        for (words, is_found, is_hopeless) in [
+            ("w1 r1 k12 r1", true, false),
+            ("w1 r1 k12 r2", false, false),
+            ("w1 r1 k12 w1 r1", false, true),
+            ("a1 r1 k12 a1 r1", true, false),
+            ("w1 r1 k1 w1 r1", true, false),
+            ("w1 r1 k3 w1 r1", false, true),
+            ("r1 r1 k1 w1 r1", false, true),
+        ] {
+            let data = observed(words);
+            assert_eq!(
+                (data.found.contains_key("kill"), data.is_hopeless("kill")),
+                (is_found, is_hopeless),
+                "{words}"
+            );
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The claims of many runs. A run may do without the evidence for a fault that only its seed has chosen, but not all of them.
+
+use super::run::{WITH_EVIDENCE, WITHOUT_EVIDENCE};
+use super::{Claims, NAME, measures};
+use checkers::Report;
+use std::collections::BTreeMap;
+
+/// For each kind of fault that took effect in a run, whether the run has tested it.
+pub type FaultEvidence = BTreeMap<String, bool>;
+
+/// Returns what the reports of a run say about its faults.
+pub fn fault_evidence(reports: &[Report]) -> FaultEvidence {
+    let mut evidence = FaultEvidence::new();
+    for report in reports.iter().filter(|report| report.checker == NAME) {
+        evidence.extend(measures(report, WITH_EVIDENCE).map(|kind| (kind.to_owned(), true)));
+        evidence.extend(measures(report, WITHOUT_EVIDENCE).map(|kind| (kind.to_owned(), false)));
+    }
+    evidence
+}
+
+/// Returns the claims of the runs of some systems, each of which is given with its name.
+pub fn of_sweep<'r>(runs: impl Iterator<Item = (&'r str, &'r FaultEvidence)>) -> Claims {
+    let mut systems: BTreeMap<&str, BTreeMap<&str, usize>> = BTreeMap::new();
+    for (system, evidence) in runs {
+        for (kind, is_tested) in evidence {
+            *systems.entry(system).or_default().entry(kind).or_default() += usize::from(*is_tested);
+        }
+    }
+
+    let mut claims = Claims::default();
+    for (system, kinds) in systems {
+        let mut tested = Vec::new();
+        for (kind, runs) in &kinds {
+            if *runs > 0 {
+                tested.push(format!("{kind} {runs}"));
+                continue;
+            }
+            let why = format!("no run has compared data across a {kind}; run more seeds, or for longer");
+            // The seeds have chosen the faults, so one kind of restart may stand in for the other.
+            let has_other =
+                is_restart(kind) && kinds.iter().any(|(other, runs)| is_restart(other) && *runs > 0);
+            claims.add(format!("{system} survives {kind}"), Err(why), !has_other);
+        }
+        if !tested.is_empty() {
+            claims.add(format!("runs that have tested {system}"), Ok(tested.join(", ")), true);
+        }
+    }
+    claims
+}
+
+fn is_restart(kind: &str) -> bool {
+    ["kill", "crash"].contains(&kind)
+}

@@ -1,0 +1,117 @@
+//! Decides whether a test fails for ever only because an interrupted pass has left data behind, for example between creating a row and
+//! deleting it. Only a control run can show that: it has no faults, but kills the suite.
+
+use super::failures::{self, Failure};
+use super::log::{FailedPass, SuiteLog};
+use crate::check::fault_results::FaultAttempt;
+use std::time::Duration;
+
+/// The largest number of passes that one control run interrupts.
+const MAX_INTERRUPTIONS: usize = 8;
+
+/// What a test says if the object that it wants to create is still there.
+const OF_DUPLICATES: [&str; 7] = [
+    "already exist",
+    "duplicate key",
+    "duplicate entry",
+    "uniqueviolation",
+    "unique constraint",
+    "409 ==",
+    "conflict",
+];
+
+impl SuiteLog {
+    /// Returns whether data of an interrupted pass could explain a lasting failure. It cannot make a server unreachable.
+    pub fn may_have_leftovers(&self) -> bool {
+        let mut unexplained = self.unexplained();
+        unexplained.any(|(_, failure)| !failure.is_of_connection())
+    }
+
+    /// Returns the times after which the passes of each control run are killed.
+    pub fn controls(&self, faults: &[FaultAttempt]) -> Vec<Vec<Duration>> {
+        let mut faults: Vec<&FaultAttempt> = faults.iter().collect();
+        faults.retain(|fault| fault.result != "skipped" && fault.label() != history::internal::HOLD);
+        let interrupted: Vec<&FailedPass> = self.failed.iter().filter(|pass| !pass.is_after_repair).collect();
+        if interrupted.is_empty() {
+            return Vec::new();
+        }
+
+        // The first control repeats the moments at which faults have begun.
+        let mut exact = Vec::new();
+        for pass in interrupted {
+            let during = faults.iter().map(|fault| fault.at).filter(|at| (pass.begin..pass.end).contains(at));
+            exact.extend(during.min().map(|at| at.since(pass.begin)));
+        }
+        exact.truncate(MAX_INTERRUPTIONS);
+
+        // A fault may hit a request long after it has begun, and real processes do not repeat their timing.
+        let mut spread = self.baseline.requests.clone();
+        if spread.is_empty() {
+            let shares = 1..=MAX_INTERRUPTIONS as u64;
+            spread.extend(
+                shares.map(|share| self.baseline.milliseconds * share / (MAX_INTERRUPTIONS as u64 + 1)),
+            );
+        }
+        spread.dedup();
+        let step = spread.len().div_ceil(MAX_INTERRUPTIONS);
+        let spread =
+            spread.into_iter().step_by(step).map(|milliseconds| Duration::from_millis(milliseconds + 1));
+
+        let mut controls = vec![exact, spread.collect()];
+        controls.retain(|moments| !moments.is_empty());
+        controls
+    }
+
+    /// Sets aside the tests that go on failing in the same way in a control run.
+    pub fn set_aside_like(&mut self, control: &SuiteLog) {
+        let (Some(own), Some(of_control)) = (self.last_if_failing(), control.last_if_failing()) else {
+            return;
+        };
+        // Another step of a script may fail too.
+        let has_same_ending =
+            own.ending.code == of_control.ending.code && own.ending.trailing == of_control.ending.trailing;
+
+        let mut leftovers = Vec::new();
+        let mut doubtful = Vec::new();
+        for failure in &own.failures {
+            let mut others = of_control.failures.iter();
+            let Some(same) =
+                others.find(|other| (&other.test, &other.kind) == (&failure.test, &failure.kind))
+            else {
+                continue;
+            };
+            if has_same_ending
+                && failure.is_among(&same.full_names)
+                && failure.message_words() == same.message_words()
+            {
+                leftovers.extend(failure.full_names.iter().cloned());
+            } else if failure.full_names.is_empty() || failure.is_among(&same.full_names) {
+                doubtful.push(failure.test.clone());
+            }
+        }
+        self.leftovers.extend(leftovers);
+        self.doubtful.extend(doubtful);
+    }
+
+    /// Withdraws the accusation of the tests that a fault has interrupted, and that now say that their data exists already. That is
+    /// no excuse. It is for targets on which a control run is impossible, or can miss the moment.
+    pub fn doubt_duplicates(&mut self) {
+        let mut doubtful = Vec::new();
+        for (_, failure) in self.unexplained() {
+            let under_faults = self.failed.iter().filter(|pass| !pass.is_after_repair);
+            let mut earlier = under_faults.flat_map(|pass| &pass.failures);
+            if is_duplicate(failure)
+                && earlier.any(|other| other.test == failure.test && !is_duplicate(other))
+            {
+                doubtful.push(failure.test.clone());
+            }
+        }
+        self.doubtful.extend(doubtful);
+    }
+}
+
+fn is_duplicate(failure: &Failure) -> bool {
+    let errors = failure.traceback.lines().filter(|line| line.starts_with("E "));
+    let mut lines = errors.chain([failures::last_line(&failure.traceback)]).map(str::to_lowercase);
+    lines.any(|line| OF_DUPLICATES.iter().any(|words| line.contains(words)))
+}

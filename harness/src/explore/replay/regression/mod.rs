@@ -1,0 +1,153 @@
+//! Decides whether the bug of a shrunk run is fixed.
+//!
+//! Any change of a system shifts its timing, so one run without the anomaly proves little. The run is therefore also tried with other
+//! seeds, longer pauses and longer faults: its [`neighbours`]. Together these runs must have the [`evidence`] that the stored run had.
+
+mod evidence;
+mod neighbours;
+
+use crate::check::claims::Claims;
+use crate::check::rules::{self, SuiteLog};
+use crate::explore::Listener;
+use crate::recorded::run::RecordedRun;
+use crate::report::count::counted;
+use crate::run::{Executor, RunResult, Test};
+use crate::spec::TestSpec;
+use checkers::Verdict;
+use cluster::HarnessError;
+use evidence::{Needed, Passed};
+use neighbours::Neighbours;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// A shrunk run as a test of today's code.
+pub struct Regression {
+    /// The name of its anomaly.
+    pub anomaly: String,
+    neighbours: Neighbours,
+    needed: Needed,
+}
+
+pub enum Status {
+    /// So many runs have tested the bug, and none has an anomaly. In some, the faults lasted up to this much longer.
+    Fixed { runs: u32, longer_by: Duration },
+    /// This run has an anomaly, which may be another one. Its results are not yet written.
+    Failed(Box<RunResult>),
+    /// No run has an anomaly, but they have not tested the bug, for this reason.
+    Undecided(String),
+}
+
+/// Why no further run follows.
+enum Ended {
+    With(Status),
+    Error(HarnessError),
+}
+
+impl Regression {
+    /// Prepares the test of a run with an anomaly. `spec` repeats that run.
+    ///
+    /// # Errors
+    /// If the run cannot be read, or has no anomaly.
+    pub fn of(run: &RecordedRun, spec: TestSpec) -> Result<Regression, HarnessError> {
+        let history = run.history()?;
+        let analysis = rules::analyze_run(&run.run_directory, &run.test, &history, spec.time_budget)?;
+        let Some(report) = analysis.reports.iter().find(|report| report.verdict == Verdict::Invalid) else {
+            let why = format!("its verdict is {}", analysis.verdict);
+            return Err(HarnessError::new("use the run as a regression test", why));
+        };
+
+        Ok(Regression {
+            anomaly: report.anomalies.first().map_or(&report.checker, |anomaly| &anomaly.name).clone(),
+            neighbours: Neighbours::of(spec, &run.test, &history, report),
+            needed: Needed::of(&run.test, &history, &analysis.reports, report),
+        })
+    }
+
+    /// Runs the recorded run and its neighbours, until one has an anomaly.
+    ///
+    /// # Errors
+    /// If a run cannot take place, for example because the system does not start.
+    pub fn run(&self, stop: &AtomicBool, listener: &dyn Listener) -> Result<Status, HarnessError> {
+        match self.run_all(stop, listener) {
+            Ok(status) | Err(Ended::With(status)) => Ok(status),
+            Err(Ended::Error(error)) => Err(error),
+        }
+    }
+
+    fn run_all(&self, stop: &AtomicBool, listener: &dyn Listener) -> Result<Status, Ended> {
+        let (tests, longer_by) = self.neighbours.tests();
+        let count = tests.len();
+        let mut lacking = self.needed.clone();
+        let mut doubt = String::new();
+        let mut runs = 0;
+        for (number, test) in (1..).zip(tests) {
+            listener.status(&format!("run {number} of {count}"));
+            let passed = self.attempt(test, stop)?;
+            match self.needed.why_untested(&passed) {
+                Some(why) => doubt = why,
+                None => {
+                    runs += 1;
+                    lacking.remove_shown(&passed);
+                }
+            }
+        }
+
+        let mut claims = Claims::default();
+        let evidence = if 5 * runs >= count {
+            Ok(counted(runs, "run", "runs"))
+        } else {
+            Err(format!("in {} of {count} runs, {doubt}", count - runs))
+        };
+        claims.add("the faults have met the code", evidence, true);
+        if claims.missing().is_none() {
+            listener.status("control runs");
+            self.run_controls(&mut claims, lacking, stop)?;
+        }
+        Ok(match claims.missing() {
+            Some(why) => Status::Undecided(why),
+            None => Status::Fixed { runs: runs as u32, longer_by },
+        })
+    }
+
+    /// Adds the claims that need other runs than the neighbours. A fixed system may rightly refuse an operation during the fault.
+    /// But it must answer the read after the repair, and accept the write without the fault.
+    fn run_controls(&self, claims: &mut Claims, mut lacking: Needed, stop: &AtomicBool) -> Result<(), Ended> {
+        if let Some(control) = self.neighbours.with_recovery() {
+            let passed = self.attempt(control.test, stop)?;
+            if self.needed.why_untested(&passed).is_none() {
+                lacking.remove_shown(&passed);
+            }
+            claims.add("the system recovers", passed.recovery(&control.writes), true);
+        }
+        if lacking.may_be_shown_without_faults() {
+            lacking.remove_shown_without_faults(&self.attempt(self.neighbours.without_faults(), stop)?);
+        }
+        let evidence = lacking.first().map_or(Ok("as in the stored run".to_owned()), Err);
+        claims.add("what showed the bug was compared", evidence, true);
+        Ok(())
+    }
+
+    /// Runs a test, and keeps its directory only if it has an anomaly.
+    fn attempt(&self, test: Test, stop: &AtomicBool) -> Result<Passed, Ended> {
+        let executor = Executor::new(stop);
+        let preview = executor.preview(&test).filter(|run| run.verdict != Verdict::Invalid);
+        let passed = if let Some(run) = preview {
+            run.failure.map_or(Ok(()), Err).map_err(Ended::Error)?;
+            Passed { history: run.history, reports: run.reports, suite: None }
+        } else {
+            let run = executor.execute(test).map_err(Ended::Error)?;
+            if run.verdict() == Verdict::Invalid {
+                return Err(Ended::With(Status::Failed(Box::new(run))));
+            }
+            run.failure.map_or(Ok(()), Err).map_err(Ended::Error)?;
+            let suite = SuiteLog::read(&run.run_directory.path, self.needed.checker());
+            let _kept = std::fs::remove_dir_all(&run.run_directory.path);
+            Passed { history: run.history, reports: run.analysis.reports, suite }
+        };
+
+        if stop.load(Ordering::Relaxed) {
+            return Err(Ended::With(Status::Undecided("it was interrupted".to_owned())));
+        }
+        Ok(passed)
+    }
+}

@@ -1,0 +1,191 @@
+//! Variants of the service, each of which needs one kind of evidence that the table does not reach.
+
+use super::{REGISTER, RESTART, SUITE, project, shrink, simulated};
+use crate::applications::Project;
+
+const API: &str = "--workload api --time-limit 2s";
+const REPLAY: &str = "replay bug.tribunal --trust";
+const ANSWER: &str = r#"json.dumps({"number": self.numbers[key]})"#;
+const SYNC: &str = "os.fsync(self.log.fileno())";
+
+#[track_caller]
+fn change(project: &Project, file: &str, old: &str, new: &str) {
+    let text = project.read(file);
+    assert!(text.contains(old), "{file} lacks {old}");
+    project.write(file, &text.replace(old, new));
+}
+
+/// Lets two requests lose an update.
+fn plant_race(project: &Project) {
+    let write = "        self.put(key, earlier";
+    change(
+        project,
+        "service.py",
+        write,
+        &format!("        self.lock.release(); time.sleep(0.005); self.lock.acquire()\n{write}"),
+    );
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_generated_id_does_not_hide_the_numbers_in_a_text() {
+    let project = project();
+    change(&project, "service.py", ANSWER, r#"f"<a id='x{key[::-1]}' number='{self.numbers[key]}'/>""#);
+    project.expect(0, &simulated(API));
+
+    plant_race(&project);
+    assert!(project.expect(1, &simulated(API)).out.contains("with itself in GET /numbers/{space} .number"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_write_whose_effect_is_masked_is_not_tested() {
+    let project = project();
+    change(
+        &project,
+        "service.toml",
+        "[workloads.api]",
+        "[workloads.api]\nsetup = ['PUT /numbers/{{ space }}/1']",
+    );
+    change(&project, "service.py", ANSWER, r#"json.dumps({"tag": f"{self.numbers[key]}-{key[::-1]}"})"#);
+    plant_race(&project);
+    assert!(project.expect(2, &simulated(API)).out.contains("has changed only fields that are masked"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_space_logs_in_again_if_its_session_ends_with_the_restart() {
+    let project = project();
+    let login = "setup = ['PUT /login/{{ space }}']\nheaders = { Token = '{{ token }}' }";
+    change(&project, "service.toml", "[workloads.api]", &format!("[workloads.api]\n{login}"));
+    let sessions = r#"status, body = STORE.answer(self.command, self.path) if self.headers["Token"] == TOKEN else (302, "")
+            if "login" in self.path:
+                status, body = 200, json.dumps({"token": TOKEN})"#;
+    change(&project, "service.py", "status, body = STORE.answer(self.command, self.path)", sessions);
+    change(&project, "service.py", "STORE = Store()", "STORE = Store()\nTOKEN = f'of-{time.time()}'");
+    change(&project, "service.py", r#"kind == "ledger""#, r#"kind == "login""#);
+    assert!(project.expect(0, &simulated(API)).out.contains("data survives kill"));
+
+    project.write("sabotage", "forgets");
+    assert!(project.expect(2, &simulated(API)).out.contains("differs after a new login"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn frequent_kills_leave_an_api_without_evidence() {
+    let project = project();
+    project.write("sabotage", "forgets");
+    change(&project, "service.toml", "300ms", "3s");
+    let said = project
+        .expect(2, &simulated("--workload api --time-limit 9s --nemesis kill --nemesis-interval 1s"))
+        .out;
+    assert!(said.contains("not shown:  data survives kill"), "{said}");
+}
+
+#[test]
+#[ignore = "soak: shrinks a run"]
+fn soak_a_race_is_fixed_only_while_its_field_is_compared() {
+    let project = project();
+    let sound = project.read("service.py");
+    plant_race(&project);
+    shrink(&project, API);
+
+    let racing = project.read("service.py");
+    for other in [r#"json.dumps({"total": 0})"#, r#"json.dumps({"number": time.time() % 1})"#] {
+        project.write("service.py", &racing.replace(ANSWER, other));
+        assert!(project.expect(2, REPLAY).out.contains(".number is not read any more, or not compared"));
+    }
+    project.write("service.py", &sound);
+    project.expect(0, REPLAY);
+}
+
+#[test]
+#[ignore = "soak: shrinks a run"]
+fn soak_a_longer_timeout_is_no_fix() {
+    let project = project();
+    project.write("sabotage", "forgets");
+    change(
+        &project,
+        "service.py",
+        "if was_restarted or",
+        "if was_restarted and time.time() - path.stat().st_mtime > 0.1 or",
+    );
+    shrink(&project, &format!("{RESTART} {REGISTER}"));
+
+    change(&project, "service.py", "st_mtime > 0.1", "st_mtime > 60");
+    assert!(project.expect(1, REPLAY).out.contains("still there"));
+    project.write("sabotage", "none");
+    assert!(project.expect(0, REPLAY).out.contains("faults that last 70 s longer"));
+}
+
+#[test]
+#[ignore = "soak: shrinks a run"]
+fn soak_a_bug_is_fixed_only_if_its_test_passes() {
+    let project = project();
+    project.write("sabotage", "forgets");
+    shrink(&project, &format!("{RESTART} --workload none --expect recovery -- {SUITE}"));
+    project.write("sabotage", "none");
+
+    let suite = project.read("suite.py");
+    let test = "    def test_the_first_number_lasts";
+    for (changed, why) in [
+        (suite.replace(r#""first", 7"#, r#""first", 8"#), "was set aside"),
+        (suite.replace(test, &format!("    @unittest.skip('later')\n{test}")), "only 2 of once 3 tests"),
+        (suite.replace(test, "    def removed"), "only 2 of once 3 tests"),
+    ] {
+        project.write("suite.py", &changed);
+        let said = project.expect(2, REPLAY).out;
+        assert!(said.contains(why), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "soak: makes five sweeps"]
+fn soak_a_finding_excuses_only_under_its_fault_and_while_its_run_fails() {
+    let project = project();
+    let sweep = |code, fault: &str| {
+        project.write("restart.json", &format!(r#"[["1500ms", "{fault}"], ["2s", "repair:kill"]]"#));
+        project
+            .expect(
+                code,
+                &format!("sweep service.toml --seeds 2 -- {RESTART} {REGISTER} --first-start synced"),
+            )
+            .out
+    };
+    change(&project, "service.py", SYNC, "pass  # unsynced");
+    sweep(1, "crash:lost");
+    project.shell("cp $(ls store/sweep-*/smallest/*/2*/bug.tribunal | head -1) .");
+    let accept = r#"sed -e 's/^reason.*/reason = "no sync"/' -e 's/^#* *run *=.*/run = "bug.tribunal"/'"#;
+    project.shell(&format!("{accept} store/sweep-*/new-findings.toml >known-findings.toml"));
+    assert!(project.read("known-findings.toml").contains(r#"needs = ["crash"]"#));
+    sweep(0, "crash:lost");
+
+    // The second bug shows only with more data than the stored run has.
+    change(&project, "service.py", "if was_restarted or", "if len(path.read_text().splitlines()) > 9 or");
+    project.write("sabotage", "forgets");
+    sweep(1, "kill");
+
+    change(&project, "service.py", "pass  # unsynced", SYNC);
+    assert!(sweep(1, "crash:lost").contains("no sync: gone"));
+    project.write("sabotage", "none");
+    sweep(0, "crash:lost");
+}
+
+#[test]
+fn a_baseline_notices_a_slower_system() {
+    let project = Project::empty();
+    let compare = "compare raft --scenarios no-fault --runs 1";
+    project.expect(0, &format!("{compare} -- --rate 20 --time-limit 2s"));
+    let mut baseline: serde_json::Value = serde_json::from_str(&project.read("store/compare.json")).unwrap();
+    project.write("before.json", &baseline.to_string());
+    project.expect(0, &format!("{compare} --baseline before.json"));
+
+    baseline["scenarios"][0]["cells"][0]["values"]["calm_p50_ms"] = serde_json::json!([0.01]);
+    project.write("before.json", &baseline.to_string());
+    assert!(
+        project
+            .expect(1, &format!("{compare} --baseline before.json"))
+            .out
+            .contains("latency without faults")
+    );
+}
