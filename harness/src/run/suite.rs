@@ -60,8 +60,11 @@ impl PreparedTest {
             }
 
             // The nodes of a user would still have the damage of this run.
-            let controls =
-                if properties.has_given_nodes { Vec::new() } else { log.controls(&fault_attempts(history)) };
+            let controls = if properties.has_given_nodes {
+                Vec::new()
+            } else {
+                log.controls(&fault_attempts(history), properties.replays_exactly)
+            };
             for interruptions in controls {
                 reporter.status("a control run checks whether the interrupted suite has left data behind");
                 let control = Control { check: check.name.clone(), interruptions };

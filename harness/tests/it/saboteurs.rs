@@ -189,7 +189,8 @@ fn steps() {
 /// Returns a project whose known finding is that the suite fails while the service is down, and the sweep for it.
 fn with_known_finding() -> (Project, String) {
     let project = project();
-    let sweep = format!("sweep service.toml --seeds 1 --no-shrink -- {RESTART} --workload none -- {SUITE}");
+    let sweep =
+        format!("sweep service.toml --seeds 1 --no-shrink -- --on sim {RESTART} --workload none -- {SUITE}");
     project.expect(1, &sweep);
     project.shell(
         r#"sed 's/^reason = ""/reason = "outage"/' store/sweep-*/new-findings.toml >known-findings.toml"#,

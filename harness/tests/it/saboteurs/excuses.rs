@@ -148,7 +148,9 @@ fn soak_a_finding_excuses_only_under_its_fault_and_while_its_run_fails() {
         project
             .expect(
                 code,
-                &format!("sweep service.toml --seeds 2 -- {RESTART} {REGISTER} --first-start synced"),
+                &format!(
+                    "sweep service.toml --seeds 2 -- --on sim {RESTART} {REGISTER} --first-start synced"
+                ),
             )
             .out
     };

@@ -54,8 +54,14 @@ impl Watch {
         }
         let is_repaired = match &self.check.suite.control {
             Some(control) => {
-                for moment in &control.interruptions {
-                    self.pass(&mut looks, *moment);
+                // The other run has begun with whole passes too, and the first one may set something up.
+                if self.pass(&mut looks, self.check.timeout).is_some() {
+                    // The damage of the other run has reached this one, for example by a file outside the nodes.
+                    looks.error = Some("it fails before any interruption".to_owned());
+                } else {
+                    for moment in &control.interruptions {
+                        self.pass(&mut looks, *moment);
+                    }
                 }
                 self.jobs.fetch_sub(1, Ordering::Relaxed);
                 repaired.recv().is_ok()

@@ -27,8 +27,9 @@ impl SuiteLog {
         unexplained.any(|(_, failure)| !failure.is_of_connection())
     }
 
-    /// Returns the times after which the passes of each control run are killed.
-    pub fn controls(&self, faults: &[FaultAttempt]) -> Vec<Vec<Duration>> {
+    /// Returns the times after which the passes of each control run are killed. `is_exact` is whether the
+    /// target repeats its timing.
+    pub fn controls(&self, faults: &[FaultAttempt], is_exact: bool) -> Vec<Vec<Duration>> {
         let mut faults: Vec<&FaultAttempt> = faults.iter().collect();
         faults.retain(|fault| fault.result != "skipped" && fault.label() != history::internal::HOLD);
         let interrupted: Vec<&FailedPass> = self.failed.iter().filter(|pass| !pass.is_after_repair).collect();
@@ -44,7 +45,14 @@ impl SuiteLog {
         }
         exact.truncate(MAX_INTERRUPTIONS);
 
-        // A fault may hit a request long after it has begun, and real processes do not repeat their timing.
+        // These faults may hit a request long after they have begun.
+        let hits_later =
+            faults.iter().any(|fault| ["request", "connection", "packets"].contains(&fault.label()));
+        if is_exact && !hits_later {
+            return if exact.is_empty() { Vec::new() } else { vec![exact] };
+        }
+
+        // The second control tries other moments.
         let mut spread = self.baseline.requests.clone();
         if spread.is_empty() {
             let shares = 1..=MAX_INTERRUPTIONS as u64;
