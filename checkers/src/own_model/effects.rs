@@ -5,7 +5,7 @@ use super::fields::{Comparison, is_within};
 use super::noise::Noise;
 use super::{Evidence, Space, Wait};
 use history::History;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The fields that one kind of write has changed.
 #[derive(Debug, Default)]
@@ -68,24 +68,33 @@ impl Effects {
     }
 }
 
-/// Returns the fields that serial executions in a history have read, and that are neither masked nor ignored.
-pub fn compared_fields(history: &History) -> BTreeSet<String> {
+/// For each field, the values that it has had in different spaces.
+pub type FieldValues = BTreeMap<String, BTreeSet<Vec<String>>>;
+
+/// Returns what serial executions of whole experiments have left in the fields that are neither masked nor
+/// ignored.
+pub fn compared_fields(history: &History) -> FieldValues {
     let mut evidence = Evidence::default();
     for entry in history.entries() {
         evidence.observe(&entry.event);
     }
 
     let Evidence { noise, outline, spaces, .. } = &evidence;
-    let mut fields = BTreeSet::new();
+    let mut fields = FieldValues::new();
     for space in spaces.values().filter(|space| !space.is_subject) {
         let Some(look) = space.look_after(Wait::None) else { continue };
-        let comparison =
-            Comparison { masks: &noise.masks, ignored: &outline.ignore, spaces: [space, space], all: spaces };
+        if evidence.serial_spaces(space).any(|other| other.pair.len() > space.pair.len()) {
+            continue;
+        }
+        let ignored = &outline.ignore;
+        let comparison = Comparison { masks: &noise.masks, ignored, spaces: [space, space], all: spaces };
         for read in look.reads.iter().filter(|read| (200..300).contains(&read.answer.status)) {
-            fields.extend(comparison.fields(read));
+            for (path, values) in comparison.fields(read) {
+                fields.entry(path).or_default().insert(values);
+            }
         }
     }
-    fields.retain(|path| {
+    fields.retain(|path, _| {
         !noise.masks.contains(path) && !is_within(&noise.unsteady, path) && !noise.is_volatile(path)
     });
     fields

@@ -121,11 +121,17 @@ impl Comparison<'_> {
         all
     }
 
-    /// Returns the paths of the fields in the answer to a read, except for the ignored ones.
-    pub fn fields(&self, read: &Read) -> Vec<String> {
+    /// Returns the fields in the answer to a read, except for the ignored ones, each with its sorted values.
+    pub fn fields(&self, read: &Read) -> BTreeMap<String, Vec<String>> {
         let mut values = Some(Values::new());
         self.walk(&body_of(read), &mut format!("{} ", read.step.operation), &mut values);
-        values.unwrap_or_default().into_keys().collect()
+        let mut fields = values.unwrap_or_default();
+        for values in fields.values_mut() {
+            // Times differ from run to run.
+            values.retain(|value| !is_time(value));
+            values.sort();
+        }
+        fields
     }
 
     fn of_reads(&self, reads: [&Read; 2]) -> Vec<(String, [Vec<String>; 2])> {

@@ -4,7 +4,7 @@
 use super::explanation::excerpt;
 use super::space::are_alike;
 use super::{Evidence, Space, Wait};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// A space that has had the writes of earlier ones, after the last fault.
 struct Repetition<'e> {
@@ -62,13 +62,13 @@ pub(super) fn assess(evidence: &Evidence, of_process: &BTreeSet<String>) -> Resu
         spaces.filter_map(|space| Repetition::of(evidence, space)).collect();
 
     let mut succeeded = BTreeSet::new();
-    let mut failed = BTreeMap::new();
+    let mut failed = Vec::new();
     for repetition in &repetitions {
         for (place, write) in repetition.space.setup.iter().enumerate() {
             if write.answer.is_success() {
                 succeeded.insert(&write.step.operation);
             } else if repetition.had_succeeded(place) {
-                failed.insert(&write.step.operation, &write.answer);
+                failed.push((&write.step.operation, &write.answer));
             }
         }
     }

@@ -22,10 +22,11 @@ pub fn steps(args: TestArgs, tries_pairs: bool) -> Exit {
         Err(error) => return terminal::fail(&error, Exit::Usage),
     };
 
+    let is_simulated = runner.is_exact();
     let explored = signals::stop_flag()
         .and_then(|stop| explore(&Steps { runner, roles, stop: &stop }, &ways, tries_pairs));
     match explored {
-        Ok((rows, left_out)) => conclude(&rows, &left_out),
+        Ok((rows, left_out)) => conclude(&rows, &left_out, is_simulated),
         Err(error) => terminal::fail(&error, signals::exit_after_error()),
     }
 }
@@ -185,7 +186,7 @@ fn try_all(steps: &Steps<'_>, all: &[(Option<Failure<'_>>, Failure<'_>)]) -> Res
 }
 
 /// Prints what was left out, how to repeat each failure, and the verdict.
-fn conclude(rows: &[Row], left_out: &[LeftOut]) -> Exit {
+fn conclude(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Exit {
     for (place, requests @ LeftOut { name, count, why, .. }) in left_out.iter().enumerate() {
         let (gap, count) = (if place == 0 { "\n" } else { "" }, counted(*count, "request", "requests"));
         terminal::print(&format!("{gap}left out:  {name} ({count}): {why}\n"));
@@ -203,7 +204,7 @@ fn conclude(rows: &[Row], left_out: &[LeftOut]) -> Exit {
         return Exit::Invalid;
     }
 
-    let claims = steps::claims(rows, left_out);
+    let claims = steps::claims(rows, left_out, is_simulated);
     terminal::print("\n");
     for (label, text) in claims.lines() {
         terminal::print(&format!("{:11}{text}\n", format!("{label}:")));

@@ -84,6 +84,7 @@ fn a_test_that_is_set_aside_hides_no_other_step_of_a_script() {
         (1, format!("{tests}; status=$?; {smoke} || exit 3; exit $status")),
         (2, format!("{tests}; status=$?; {smoke} || echo no order >&2; exit $status")),
         (2, format!("{smoke} || echo no order; {tests}")),
+        (2, "python3 -SB suite.py Store.test_setting 2>&1; echo done >&2".to_owned()),
     ] {
         project.write("suite.sh", &script);
         project.expect(code, &format!("test app.toml --seed 1 {OPTIONS} --expect recovery -- sh suite.sh"));

@@ -67,13 +67,6 @@ pub async fn run(
     let ignore = campaign::ignored(session, options);
     session.announce(Outline { writes, ignore, headers: recorded.headers, ..Outline::default() }).await;
 
-    // A read may rightly fail after each serial order of a pair. Only a space without the pair shows that it still works.
-    for trial in trials.iter().filter(|trial| !trial.pair.is_empty()) {
-        if let Some(space) = session.prepare(trial).await {
-            session.read(&space, trial).await;
-        }
-    }
-
     let turns = (0..SUBJECTS).flat_map(|round| trials.iter().map(move |it| (round, it)));
     for (round, trial) in Vec::from_iter(turns) {
         if session.progress() >= 1.0 || trials.len() == 1 && !session.found.is_empty() {

@@ -527,15 +527,21 @@ impl Session {
         for task in self.tasks.iter_mut().filter(|it| may_share && it.needs.is_empty()) {
             task.needs.push(Need::Look { space: task.space.clone(), node, wait: Wait::Again });
         }
+        let mut has_repeated = false;
         loop {
             let is_final = self.clients.state().finale.is_some();
+            // New writes come before the last looks, because they may overwrite old data.
+            if is_final && !has_repeated {
+                has_repeated = true;
+                self.await_calm().await;
+                if self.evidence.epoch > 0 && self.epoch == self.evidence.epoch {
+                    self.show_recovery().await;
+                }
+            }
             if !self.catch_up().await && is_final || self.is_over() {
                 break;
             }
             self.pause().await;
-        }
-        if self.evidence.epoch > 0 && self.epoch == self.evidence.epoch {
-            self.show_recovery().await;
         }
         self.send_probe().await;
     }

@@ -6,7 +6,7 @@ use super::generators::OwnCalls;
 use crate::keys::Keys;
 use crate::main_phase::main_phase;
 use crate::{Context, Generator, GeneratorStep, Settings};
-use history::{Call, Event, Outcome, ProcessId, Rng, Time};
+use history::{Call, Event, NodeId, Outcome, ProcessId, Rng, Time};
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -23,7 +23,12 @@ pub(super) struct Recovery {
     has_fault: bool,
     /// The names of the operations whose success is awaited.
     awaited: BTreeSet<String>,
-    open: BTreeMap<ProcessId, String>,
+    /// The nodes that have served before the first fault, and not again yet.
+    awaited_nodes: BTreeSet<NodeId>,
+    /// The name and the node of each open call.
+    open: BTreeMap<ProcessId, (String, NodeId)>,
+    /// The number of calls that it has made.
+    calls: usize,
     recent_keys: VecDeque<Json>,
 }
 
@@ -47,7 +52,9 @@ impl Recovery {
             stage: Stage::MainPhase { settings, keys: Box::new(keys), rng: Box::new(rng) },
             has_fault: false,
             awaited: BTreeSet::new(),
+            awaited_nodes: BTreeSet::new(),
             open: BTreeMap::new(),
+            calls: 0,
             recent_keys: VecDeque::new(),
         }
     }
@@ -60,7 +67,11 @@ impl Recovery {
         // The final operations are repeated until they succeed anyway.
         self.awaited.retain(|name| !self.workload.finale.contains(name));
         self.open.clear();
-        if !self.has_fault || self.awaited.is_empty() {
+        // If only one node served at first, another may have taken over.
+        if self.awaited_nodes.len() < 2 {
+            self.awaited_nodes.clear();
+        }
+        if !self.has_fault || self.has_recovered() {
             return;
         }
 
@@ -74,7 +85,11 @@ impl Recovery {
         self.stage = Stage::Trying(main_phase(calls, *keys, &settings, &rng));
     }
 
-    fn note_call(&mut self, process: ProcessId, call: &Call) {
+    fn has_recovered(&self) -> bool {
+        self.awaited.is_empty() && self.awaited_nodes.is_empty()
+    }
+
+    fn note_call(&mut self, process: ProcessId, node: NodeId, call: &Call) {
         let Some(call) = call.as_own() else { return };
         let Some(operation) = self.workload.operations.get(&call.name) else { return };
         for (name, argument) in &operation.arguments {
@@ -83,18 +98,22 @@ impl Recovery {
                 self.recent_keys.push_front(call.arguments[name].clone());
             }
         }
-        self.open.insert(process, call.name);
+        self.open.insert(process, (call.name, node));
     }
 
     fn note_outcome(&mut self, process: ProcessId, outcome: &Outcome) {
-        let Some(name) = self.open.remove(&process) else { return };
+        let Some((name, node)) = self.open.remove(&process) else { return };
         if !outcome.is_ok() {
             return;
         }
         if matches!(self.stage, Stage::MainPhase { .. }) {
             self.awaited.insert(name);
+            if !self.has_fault {
+                self.awaited_nodes.insert(node);
+            }
         } else {
             self.awaited.remove(&name);
+            self.awaited_nodes.remove(&node);
         }
     }
 }
@@ -104,14 +123,22 @@ impl Generator for Recovery {
         if matches!(self.stage, Stage::MainPhase { .. }) {
             self.begin();
         }
+        self.awaited_nodes.retain(|node| context.nodes.contains(node));
+        let has_recovered = self.has_recovered();
         if let Stage::Trying(calls) = &mut self.stage {
             // One call at a time, so that none overlaps the final operations.
             if context.free.len() as u32 != context.workers {
                 return GeneratorStep::Wait(Time::NEVER);
             }
-            let step = if self.awaited.is_empty() { GeneratorStep::Done } else { calls.next(context) };
-            if step != GeneratorStep::Done {
-                return step;
+            let step = if has_recovered { GeneratorStep::Done } else { calls.next(context) };
+            match step {
+                GeneratorStep::Call { process, call, .. } => {
+                    self.calls += 1;
+                    let node = context.nodes.get(self.calls % context.nodes.len().max(1)).copied();
+                    return GeneratorStep::Call { process, call, node };
+                }
+                GeneratorStep::Wait(_) => return step,
+                GeneratorStep::Done => {}
             }
             self.stage = Stage::FinalOperations;
         }
@@ -120,7 +147,7 @@ impl Generator for Recovery {
 
     fn observe(&mut self, event: &Event) {
         match event {
-            Event::Invoke { process, call, .. } => self.note_call(*process, call),
+            Event::Invoke { process, node, call } => self.note_call(*process, *node, call),
             Event::Complete { process, outcome } => self.note_outcome(*process, outcome),
             Event::Inject(_) => self.has_fault = true,
             _ => {}

@@ -1,7 +1,7 @@
 //! Finds data that was written before a fault, and compared after it.
 
 use history::{
-    Call, Event, FailReason, Fault, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Time,
+    Call, Event, FailReason, Fault, FaultKind, History, Injection, Key, Mop, NodeId, Outcome, ProcessId, Time,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +24,8 @@ struct Installed {
     confirmed: Time,
     /// Whether it has hit only some of the nodes that serve clients.
     spares_replicas: bool,
+    /// Whether it is a power cut that has discarded data. Only such a one can expose a missing sync.
+    has_discarded: bool,
 }
 
 /// When the first write of a key was acknowledged, and the last one that has replaced its data.
@@ -77,8 +79,14 @@ impl DataAcross {
     /// Returns whether no read can show any more what the faults of this kind have done so far.
     pub fn is_hopeless(&self, kind: &str) -> bool {
         let Some(faults) = self.wanted.get(kind) else { return false };
+        let any_has_discarded = faults.iter().any(|fault| fault.has_discarded);
+        if self.found.contains_key(kind) && !any_has_discarded {
+            return false;
+        }
+        let telling: Vec<&Installed> =
+            faults.iter().filter(|fault| fault.has_discarded || !any_has_discarded).collect();
         let mut keys = self.stored.iter().filter(|(key, _)| key.is_some() || self.stored.len() == 1);
-        !keys.any(|(_, stored)| faults.iter().any(|fault| fault.written(*stored).is_some()))
+        !keys.any(|(_, stored)| telling.iter().any(|fault| fault.written(*stored).is_some()))
     }
 
     pub fn observe(&mut self, time: Time, event: &Event) {
@@ -105,10 +113,11 @@ impl DataAcross {
     fn follow_result(&mut self, fault: &Fault, result: &Injection, confirmed: Time) {
         let Some(place) = self.requested.iter().position(|(other, _)| other == fault) else { return };
         let (_, requested) = self.requested.remove(place);
-        if let (Some(faults), Injection::Installed(_)) = (self.wanted.get_mut(fault.label()), result) {
+        if let (Some(faults), Injection::Installed(evidence)) = (self.wanted.get_mut(fault.label()), result) {
             let victims: BTreeSet<NodeId> = fault.victims().into_iter().collect();
             let spares_replicas = victims.is_subset(&self.client_nodes) && victims != self.client_nodes;
-            faults.push(Installed { requested, confirmed, spares_replicas });
+            let has_discarded = evidence.0.contains("data lost in ");
+            faults.push(Installed { requested, confirmed, spares_replicas, has_discarded });
         }
     }
 
@@ -130,17 +139,22 @@ impl DataAcross {
     fn compare(&mut self, key: Option<Key>, read: Time) {
         let Some(stored) = self.stored.get(&key).copied() else { return };
         self.wanted.retain(|kind, faults| {
-            let mut earlier = faults.iter().filter(|fault| fault.confirmed <= read);
-            let Some((written, fault)) =
-                earlier.find_map(|fault| Some((fault.written(stored)?, fault.requested)))
-            else {
-                return true;
-            };
-            let data = key.map_or("data".to_owned(), |key| key.to_string());
-            let evidence =
-                format!("{data} was written at {written}, and read at {read} after the fault at {fault}");
-            self.found.insert(kind.clone(), evidence);
-            false
+            let between =
+                faults.iter().filter(|fault| fault.confirmed <= read && fault.written(stored).is_some());
+            let Some(fault) = between.min_by_key(|fault| !fault.has_discarded) else { return true };
+
+            // A later power cut may discard data, and so be better evidence.
+            let is_final = fault.has_discarded || kind != FaultKind::Crash.name();
+            if is_final || !self.found.contains_key(kind) {
+                let data = key.map_or("data".to_owned(), |key| key.to_string());
+                let written = fault.written(stored).unwrap_or_default();
+                let at = fault.requested;
+                self.found.insert(
+                    kind.clone(),
+                    format!("{data} was written at {written}, and read at {read} after the fault at {at}"),
+                );
+            }
+            !is_final
         });
     }
 }

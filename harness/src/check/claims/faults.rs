@@ -2,7 +2,7 @@
 
 use checkers::FaultSpan;
 use history::internal::CallName;
-use history::{History, Phase};
+use history::{History, NodeId, Phase};
 use std::collections::BTreeSet;
 
 /// The faults of one kind that took effect, in the order of their requests.
@@ -36,28 +36,56 @@ pub fn has_writes(history: &History) -> bool {
     history.ops().any(|op| !op.call.is_read())
 }
 
-/// Returns the names of the custom operations that have succeeded in the main phase, and those of them that have not succeeded
-/// since the last fault.
-pub fn custom_successes(history: &History, spans: &[FaultSpan<'_>]) -> (BTreeSet<String>, BTreeSet<String>) {
-    let entries = history.entries();
-    let final_phase =
-        history.began(Phase::Final).map(|begin| entries.partition_point(|entry| entry.time < begin));
-    let final_phase = final_phase.unwrap_or(usize::MAX);
-    let in_force = spans.iter().filter(|span| !span.is_skipped());
-    let last_repair = in_force.map(|span| span.ended.map_or(final_phase, |(_, repaired)| repaired)).max();
-    let calm = last_repair.unwrap_or(0).min(final_phase);
+/// The custom operations that have succeeded in a run.
+#[derive(Default)]
+pub struct CustomSuccesses {
+    /// Their names in the main phase, and since the last fault.
+    pub names: BTreeSet<String>,
+    pub names_again: BTreeSet<String>,
+    /// Their nodes before the first fault, and since the last one.
+    nodes: BTreeSet<NodeId>,
+    nodes_again: BTreeSet<NodeId>,
+}
 
-    let mut all = BTreeSet::new();
-    let mut again = BTreeSet::new();
-    for op in history.ops().filter(|op| op.outcome.is_ok()) {
-        let CallName::Own(name) = CallName::of(op.call) else { continue };
-        if op.invoked > calm {
-            again.insert(name.clone());
+impl CustomSuccesses {
+    pub fn of(history: &History, spans: &[FaultSpan<'_>]) -> CustomSuccesses {
+        let final_phase = match history.began(Phase::Final) {
+            Some(begin) => history.entries().partition_point(|entry| entry.time < begin),
+            None => usize::MAX,
+        };
+        let faults: Vec<&FaultSpan<'_>> = spans.iter().filter(|span| !span.is_skipped()).collect();
+        let first_fault = faults.iter().map(|span| span.requested_at).min().unwrap_or(0);
+        let last_repair =
+            faults.iter().map(|span| span.ended.map_or(final_phase, |(_, repaired)| repaired)).max();
+        let calm = last_repair.unwrap_or(0).min(final_phase);
+
+        let mut successes = CustomSuccesses::default();
+        for op in history.ops().filter(|op| op.outcome.is_ok()) {
+            let CallName::Own(name) = CallName::of(op.call) else { continue };
+            if op.invoked > calm {
+                successes.names_again.insert(name.clone());
+                successes.nodes_again.insert(op.node);
+            }
+            if op.invoked < final_phase {
+                successes.names.insert(name);
+            }
+            if op.completed.is_some_and(|completed| completed < first_fault) {
+                successes.nodes.insert(op.node);
+            }
         }
-        if op.invoked < final_phase {
-            all.insert(name);
+
+        // After these faults, a node may rightly stay away.
+        if faults.iter().any(|span| ["damage", "disk", "members"].contains(&span.fault.label())) {
+            successes.nodes.clear();
         }
+        successes
     }
-    let lacking = &all - &again;
-    (all, lacking)
+
+    /// Returns a node that has not served again. If only one node served at first, another may have taken over.
+    pub fn lacking_node(&self) -> Option<NodeId> {
+        if self.nodes.len() < 2 {
+            return None;
+        }
+        self.nodes.difference(&self.nodes_again).next().copied()
+    }
 }

@@ -1,6 +1,6 @@
 //! The claims of one run: that it has tested each of its faults, and that the system has recovered from them.
 
-use super::faults::{self, Installed};
+use super::faults::{self, CustomSuccesses, Installed};
 use super::{Claims, DataAcross, NAME, measures};
 use crate::store::files;
 use crate::store::run_directory::{RunDirectory, TestFile};
@@ -125,7 +125,10 @@ enum Tested {
 
 fn statement(kind: &str, demands: &Demands, of_api: Option<&Report>) -> String {
     // Only the checks of the user know what the results of custom operations must be.
-    if demands.has_custom_operations && of_api.is_none() {
+    if of_api.is_some() {
+        // A space is compared only after its background work, so a write that is lost at once goes unnoticed.
+        format!("data older than `settle` survives {kind}")
+    } else if demands.has_custom_operations {
         format!("the checks hold across {kind}")
     } else {
         format!("data survives {kind}")
@@ -163,9 +166,9 @@ fn of_api_across(kind: &str, report: &Report) -> Tested {
             "no data that was written before a {kind} was read after it; leave several times `settle` between faults, as with \
              --nemesis-interval 20s"
         )),
-        (None, "1") => Tested::Across("1 space was written before it, and compared after it".to_owned()),
+        (None, "1") => Tested::Across("1 space was at rest before it, and compared after it".to_owned()),
         (None, count) => {
-            Tested::Across(format!("{count} spaces were written before it, and compared after it"))
+            Tested::Across(format!("{count} spaces were at rest before it, and compared after it"))
         }
     }
 }
@@ -182,8 +185,11 @@ fn recovery(
     let mut is_api = false;
     for report in reports {
         is_api |= report.checker == own_model::NAME;
-        let statement =
-            if report.checker == own_model::NAME { "writes work again" } else { "the tests pass again" };
+        let statement = if report.checker == own_model::NAME {
+            "writes to new data work again"
+        } else {
+            "the tests pass again"
+        };
         statements.extend(measures(report, RECOVERED).map(|evidence| (statement, Ok(evidence.to_owned()))));
         statements.extend(measures(report, NOT_RECOVERED).map(|why| (statement, Err(why.to_owned()))));
     }
@@ -191,13 +197,17 @@ fn recovery(
         return statements;
     }
 
-    let (all, lacking) = faults::custom_successes(history, spans);
-    let evidence = match lacking.first() {
-        _ if all.is_empty() => return statements,
-        None => {
-            Ok(format!("{} succeeded after the last repair", all.into_iter().collect::<Vec<_>>().join(", ")))
-        }
-        Some(name) => Err(format!("no {name} has succeeded since the last fault; see the nodes' logs")),
+    let successes = CustomSuccesses::of(history, spans);
+    if successes.names.is_empty() {
+        return statements;
+    }
+    let evidence = if let Some(name) = successes.names.difference(&successes.names_again).next() {
+        Err(format!("no {name} has succeeded since the last fault; see the nodes' logs"))
+    } else if let Some(node) = successes.lacking_node() {
+        Err(format!("no operation has succeeded through {node} since the last fault; see its log"))
+    } else {
+        let names: Vec<String> = successes.names.into_iter().collect();
+        Ok(format!("{} succeeded after the last repair", names.join(", ")))
     };
     statements.push(("the operations work again", evidence));
     statements

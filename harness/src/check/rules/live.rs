@@ -38,6 +38,11 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How long a check is repeated that has never been able to look.
 const TRIAL: Duration = Duration::from_secs(3);
 
+/// Returns how long after a single command the checks wait for the retries of nodes.
+pub fn time_for_retries(is_simulated: bool) -> Duration {
+    Duration::from_secs(if is_simulated { 10 } else { 2 })
+}
+
 /// The checks in progress. They end when this is dropped.
 #[derive(Default)]
 pub struct LiveChecks {
@@ -234,6 +239,24 @@ impl LiveChecks {
             && self.progress.is_empty()
     }
 
+    /// Lets the nodes retry a request that a fault has failed. A single command may have ended before they do.
+    fn await_retries(&self, history: &History, stop: &AtomicBool) {
+        let has_method = |is_wanted: fn(&Method) -> bool| {
+            self.running.iter().any(|running| is_wanted(&running.check.method))
+        };
+        let has_query = has_method(|method| matches!(method, Method::Output(..)));
+        let has_load = history.ops().len() > 0 || has_method(|method| matches!(method, Method::Suite { .. }));
+        if !has_query || has_load || fault_attempts(history).iter().all(|fault| fault.label() != "request") {
+            return;
+        }
+
+        let begin = Instant::now();
+        let time = time_for_retries(linux::virtual_time::internal::is_inside());
+        while begin.elapsed() < time && !stop.load(Ordering::Relaxed) {
+            sleep(PAUSE);
+        }
+    }
+
     /// Lets each check look for the last time, and returns their reports. `obstacle` is why not all faults were repaired.
     pub fn finish(
         mut self,
@@ -242,6 +265,9 @@ impl LiveChecks {
         cluster: &dyn Cluster,
         stop: &AtomicBool,
     ) -> Vec<Report> {
+        if obstacle.is_none() {
+            self.await_retries(history, stop);
+        }
         let of_commands = self.test_commands.take().map(|it| it.finish(history, obstacle, stop));
         let is_needed = self.running.iter().any(|running| {
             ["history", "faults"].iter().any(|it| running.check.command.concat().contains(it))

@@ -95,7 +95,10 @@ pub fn ran_no_test(output: &str) -> Option<String> {
     let (output, mut none) = (plain(output), None);
     for counts in COUNTS.captures_iter(&output) {
         let numbers: Vec<&str> = counts.iter().skip(1).flatten().map(|number| number.as_str()).collect();
-        if numbers[0] != *numbers.get(1).unwrap_or(&"0") {
+        // unittest also counts a skipped class as skipped, although it has not counted its tests.
+        let has_success =
+            ending::marks_of_executed_tests(&output) > 0 || !ending::passed_tests(&output).is_empty();
+        if numbers[0] != *numbers.get(1).unwrap_or(&"0") || numbers[0] != "0" && has_success {
             return None;
         }
         none = counts.get(0);

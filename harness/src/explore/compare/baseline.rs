@@ -190,26 +190,22 @@ pub fn regressions(baseline: &Comparison, now: &Comparison) -> Vec<String> {
     found
 }
 
-/// Returns the claim that each cell which was valid in the baseline has been measured again.
+/// Returns the cells of which it is not known whether they are as safe as in the baseline.
 pub fn claims(baseline: &Comparison, now: &Comparison) -> Claims {
     let mut claims = Claims::default();
     for row in &now.scenarios {
         for Cell { measured, untested, .. } in &row.cells {
-            let mut earlier = measurements(baseline, &row.name).into_iter();
-            let was_valid = earlier
-                .any(|cell| cell.system == measured.system && cell.worst_verdict() == Some(Verdict::Valid));
-            let why = match measured.worst_verdict() {
-                None => untested.as_deref().unwrap_or("no run has a verdict"),
-                Some(Verdict::Unknown) => &measured.verdict,
-                Some(Verdict::Valid | Verdict::Invalid) => continue,
+            let earlier =
+                measurements(baseline, &row.name).into_iter().find(|cell| cell.system == measured.system);
+            let why = match (earlier.and_then(SystemMeasurement::worst_verdict), measured.worst_verdict()) {
+                (Some(Verdict::Valid), None) => untested.clone().unwrap_or("no run has a verdict".to_owned()),
+                (Some(Verdict::Valid), Some(Verdict::Unknown)) => measured.verdict.clone(),
+                (None, Some(Verdict::Invalid)) => {
+                    format!("{}, and the baseline has no verdict of it", measured.verdict)
+                }
+                _ => continue,
             };
-            if was_valid {
-                claims.add(
-                    format!("{} in {} is as safe as before", measured.system, row.name),
-                    Err(why.to_owned()),
-                    true,
-                );
-            }
+            claims.add(format!("{} in {} is as safe as before", measured.system, row.name), Err(why), true);
         }
     }
     claims

@@ -10,6 +10,7 @@ pub use requests::{LeftOut, Step};
 pub use runs::Runner;
 
 use crate::check::claims::Claims;
+use crate::check::rules::live::time_for_retries;
 use crate::report::count::counted;
 use cluster::{HarnessError, Roles};
 use runs::Ended;
@@ -148,7 +149,7 @@ impl Finding {
 }
 
 /// Returns the claims of rows of which none breaks.
-pub fn claims(rows: &[Row], left_out: &[LeftOut]) -> Claims {
+pub fn claims(rows: &[Row], left_out: &[LeftOut], is_simulated: bool) -> Claims {
     let held = rows.iter().filter(|row| row.result == Finding::Holds).count();
     let unknown = rows.iter().filter(|row| !row.result.is_harmless()).count();
     let untried: usize =
@@ -161,7 +162,11 @@ pub fn claims(rows: &[Row], left_out: &[LeftOut]) -> Claims {
     } else if held == 0 {
         Err("no request could be failed; choose other ways with --nemesis".to_owned())
     } else {
-        Ok(format!("the command and the checks passed in {}", counted(held, "run", "runs")))
+        let seconds = time_for_retries(is_simulated).as_secs();
+        Ok(format!(
+            "in {}, the command has passed, and so have any checks {seconds} s later",
+            counted(held, "run", "runs")
+        ))
     };
     let mut claims = Claims::default();
     claims.add("any one request may fail", evidence, true);

@@ -64,7 +64,7 @@ fn a_space_logs_in_again_if_its_session_ends_with_the_restart() {
     change(&project, "service.py", "status, body = STORE.answer(self.command, self.path)", sessions);
     change(&project, "service.py", "STORE = Store()", "STORE = Store()\nTOKEN = f'of-{time.time()}'");
     change(&project, "service.py", r#"kind == "ledger""#, r#"kind == "login""#);
-    assert!(project.expect(0, &simulated(API)).out.contains("data survives kill"));
+    assert!(project.expect(0, &simulated(API)).out.contains("survives kill"));
 
     project.write("sabotage", "forgets");
     assert!(project.expect(2, &simulated(API)).out.contains("differs after a new login"));
@@ -79,7 +79,7 @@ fn frequent_kills_leave_an_api_without_evidence() {
     let said = project
         .expect(2, &simulated("--workload api --time-limit 9s --nemesis kill --nemesis-interval 1s"))
         .out;
-    assert!(said.contains("not shown:  data survives kill"), "{said}");
+    assert!(said.contains("not shown:  data older than `settle` survives kill"), "{said}");
 }
 
 #[test]
@@ -140,11 +140,80 @@ fn soak_a_bug_is_fixed_only_if_its_test_passes() {
 }
 
 #[test]
+#[ignore = "soak: shrinks a run"]
+fn soak_a_write_that_is_refused_or_does_nothing_is_no_fix() {
+    let project = project();
+    change(
+        &project,
+        "service.toml",
+        "[workloads.api]",
+        "[workloads.api]\nsetup = ['PUT /numbers/{{ space }}/1']",
+    );
+    project.write("sabotage", "miscounts");
+    shrink(&project, API);
+    project.write("sabotage", "none");
+    project.expect(0, REPLAY);
+
+    let sound = project.read("service.py");
+    let write = "        earlier = self.numbers";
+    for status in [405, 200] {
+        let answer = format!("        if method == 'POST':\n            return {status}, 'true'\n{write}");
+        project.write("service.py", &sound.replace(write, &answer));
+        project.expect(2, REPLAY);
+    }
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn old_data_of_an_api_is_read_after_the_new_writes() {
+    let project = project();
+    let overwrites = "if self.sabotage:\n            self.numbers[min(self.numbers)] = number\n        self.numbers[key] = number";
+    change(&project, "service.py", "self.numbers[key] = number", overwrites);
+    change(
+        &project,
+        "service.py",
+        "min(self.numbers)",
+        "min(name for name in self.numbers if name != 'first' and self.numbers[name] > number)",
+    );
+    change(
+        &project,
+        "service.py",
+        "if self.sabotage:\n            self.numbers[",
+        "if self.sabotage and number == 20000:\n            self.numbers[",
+    );
+    assert!(project.expect(1, &simulated(API)).out.contains("changed at rest"));
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn a_key_that_can_never_be_written_is_noticed() {
+    let project = project();
+    change(&project, "service.py", r#"== "read-only":"#, r#"== "read-only" and key not in self.numbers:"#);
+    project.write("sabotage", "read-only");
+    let said =
+        project.expect(2, &simulated(&format!("{RESTART} {REGISTER} --ops-per-key 6 --late-answers 0s"))).out;
+    assert!(said.contains("the system recovers"), "{said}");
+}
+
+#[test]
+#[ignore = "real: needs ptrace, namespaces and Python"]
+fn each_node_must_serve_custom_operations_again() {
+    let project = project();
+    change(&project, "service.toml", r#"final = ["show"]"#, "");
+    let test = simulated(&format!("{RESTART} --nodes 2 --workload deposits --rate 30"));
+    project.write("restart.json", r#"[["1500ms", "kill:n2"], ["2s", "repair:kill"]]"#);
+    project.expect(0, &test);
+    project.write("sabotage", "500");
+    assert!(project.expect(2, &test).out.contains("through n2"));
+}
+
+#[test]
 #[ignore = "soak: makes five sweeps"]
 fn soak_a_finding_excuses_only_under_its_fault_and_while_its_run_fails() {
     let project = project();
     let sweep = |code, fault: &str| {
-        project.write("restart.json", &format!(r#"[["1500ms", "{fault}"], ["2s", "repair:kill"]]"#));
+        let kind = fault.trim_end_matches(":lost");
+        project.write("restart.json", &format!(r#"[["1500ms", "{fault}"], ["2s", "repair:{kind}"]]"#));
         project
             .expect(
                 code,

@@ -40,6 +40,7 @@ impl Watch {
             ..Looks::default()
         };
         looks.suite.baseline = trial.suite.baseline.clone();
+        looks.suite.passed_before = std::mem::take(&mut trial.suite.passed_before);
         self.jobs.fetch_add(1, Ordering::Relaxed);
         let _ended = report.send(trial);
 
@@ -83,6 +84,9 @@ impl Watch {
         for _ in 0..2 {
             let begin = Instant::now();
             let failed = self.pass(trial, self.check.timeout);
+            let passed = ending::passed_tests(&trial.output);
+            trial.suite.passed_before =
+                if usual.is_none() { passed } else { &trial.suite.passed_before & &passed };
             usual = Some(usual.map_or(trial.ending, |first| first.common(trial.ending)));
             trial.suite.baseline.milliseconds = begin.elapsed().as_millis() as u64;
             if trial.is_runner

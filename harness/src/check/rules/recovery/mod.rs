@@ -61,15 +61,24 @@ impl RecoveryCheck<'_> {
         if self.history.entries().iter().any(|it| matches!(it.event, Event::Died { .. })) {
             return None;
         }
-        let patience = match &self.patience {
-            Ok(patience) => *patience,
-            Err(why) => {
-                return self.without_final_reads(why).or_else(|| self.without_writes(why, cluster, stop));
-            }
+        let mut prober = Prober::new(self.history);
+        let stalled = match &self.patience {
+            Ok(patience) => self.await_recovery(*patience, &mut prober, cluster, stop),
+            Err(why) => self.without_final_reads(why),
         };
+        stalled.or_else(|| self.without_writes(&mut prober, cluster, stop))
+    }
 
-        let (begin, mut prober, mut stalls) =
-            (self.history.began(Phase::Final)?, Prober::new(self.history), self.suspects(cluster));
+    /// Returns a report if the system stalls for the time `patience`.
+    fn await_recovery(
+        &self,
+        patience: Duration,
+        prober: &mut Prober,
+        cluster: &mut dyn Cluster,
+        stop: &AtomicBool,
+    ) -> Option<Report> {
+        let begin = self.history.began(Phase::Final)?;
+        let mut stalls = self.suspects(cluster);
         // The final reads may have used up the patience, but a log has not been watched meanwhile.
         let watched = cluster.now();
         loop {
@@ -173,22 +182,40 @@ impl RecoveryCheck<'_> {
         Some(Report::unknown(NAME, summary))
     }
 
-    /// Returns that the recovery is unknown, if the last write has failed and no node accepts one soon.
-    fn without_writes(&self, why: &str, cluster: &mut dyn Cluster, stop: &AtomicBool) -> Option<Report> {
+    /// Returns that the recovery is unknown, if some writes have failed to the end and no node accepts one soon.
+    fn without_writes(
+        &self,
+        prober: &mut Prober,
+        cluster: &mut dyn Cluster,
+        stop: &AtomicBool,
+    ) -> Option<Report> {
         let clients = cluster.client_nodes();
-        let suspects = probes::suspects(self.history, &clients, self.may_write);
-        let mut writes =
-            suspects.into_iter().find(|service| service.is_of_writes() && service.nodes == clients)?;
+        let mut failing = Vec::new();
+        // Otherwise these have just been tried.
+        if self.patience.is_err() {
+            failing = probes::suspects(self.history, &clients, self.may_write);
+            failing.retain(|service| service.is_of_writes() && service.nodes == clients);
+        }
+        if self.may_write {
+            failing.extend(probes::unwritten_key(self.history, &clients));
+        }
 
         let begin = cluster.now();
-        let mut prober = Prober::new(self.history);
-        while !prober.works(&mut writes, cluster) && !stop.load(Ordering::Relaxed) {
-            let waited = cluster.now().since(begin);
-            if waited >= SHORT_PATIENCE {
-                let summary = format!("{} s after the final reads, {writes}, but {why}", waited.as_secs());
-                return Some(Report::unknown(NAME, summary));
+        for service in &mut failing {
+            while !prober.works(service, cluster) && !stop.load(Ordering::Relaxed) {
+                let waited = cluster.now().since(begin);
+                if waited >= SHORT_PATIENCE {
+                    let why = self
+                        .patience
+                        .as_ref()
+                        .err()
+                        .map_or("such a write has never succeeded", String::as_str);
+                    let summary =
+                        format!("{} s after the final reads, {service}, but {why}", waited.as_secs());
+                    return Some(Report::unknown(NAME, summary));
+                }
+                self.watch(&mut [], waited.clamp(SHORT_PATIENCE / 300, SHORT_PATIENCE / 10), cluster, stop);
             }
-            self.watch(&mut [], waited.clamp(SHORT_PATIENCE / 300, SHORT_PATIENCE / 10), cluster, stop);
         }
         None
     }

@@ -1,13 +1,17 @@
 //! Finds the kinds of operations that have stopped working, and tries them again.
 
 use cluster::{Cluster, ClusterEvent};
-use history::{Call, Event, FailReason, History, Mop, NodeId, Op, Outcome, ProcessId, UnknownReason, Value};
-use std::collections::BTreeSet;
+use history::{
+    Call, Event, FailReason, History, Key, Mop, NodeId, Op, Outcome, ProcessId, UnknownReason, Value,
+};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
 const READS: &str = "reads";
 const WRITES: &str = "writes";
+const SWAPS: &str = "compare-and-sets";
+const REMOVALS: &str = "removals";
 /// Those of the user, whose meaning is unknown. Any answer shows that they work.
 const OWN: &str = "operations";
 
@@ -28,7 +32,7 @@ pub struct Service {
 
 impl Service {
     pub fn is_of_writes(&self) -> bool {
-        self.class == WRITES
+        [WRITES, SWAPS, REMOVALS].contains(&self.class)
     }
 }
 
@@ -52,6 +56,8 @@ fn class(call: &Call) -> Option<&'static str> {
         | Call::Enqueue { .. }
         | Call::Increment { .. } => Some(WRITES),
         Call::Txn { mops } if mops.iter().any(is_write) => Some(WRITES),
+        Call::Cas { .. } => Some(SWAPS),
+        Call::Remove { .. } => Some(REMOVALS),
         _ => None,
     }
 }
@@ -64,14 +70,19 @@ pub fn is_simple_write(call: &Call) -> bool {
 fn has_worked(class: &str, outcome: &Outcome) -> bool {
     let is_silence =
         matches!(outcome, Outcome::Unknown(UnknownReason::Timeout) | Outcome::Fail(FailReason::Unreachable));
-    outcome.is_ok() || class == OWN && !is_silence
+    match class {
+        OWN => !is_silence,
+        // A working system refuses these if it has other data, and a client may report that in its own words.
+        SWAPS | REMOVALS => !is_silence && !outcome.is_unknown(),
+        _ => outcome.is_ok(),
+    }
 }
 
 /// Returns the services that have not worked at the end of a history. `clients` are the nodes that serve clients.
 pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<Service> {
     let first_fault = history.entries().iter().position(|it| matches!(it.event, Event::Inject(_)));
     let mut found = Vec::new();
-    for name in [READS, WRITES, OWN].into_iter().filter(|it| may_write || *it == READS) {
+    for name in [READS, WRITES, SWAPS, REMOVALS, OWN].into_iter().filter(|it| may_write || *it == READS) {
         let ops = Vec::from_iter(history.ops().filter(|op| class(op.call) == Some(name)));
         let Some(success) = ops.iter().rfind(|op| op.outcome.is_ok()) else { continue };
         let service = |nodes: Vec<NodeId>| {
@@ -99,6 +110,32 @@ pub fn suspects(history: &History, clients: &[NodeId], may_write: bool) -> Vec<S
         }
     }
     found
+}
+
+/// Returns the writes of a key that clients have tried several times, but never with success. The writes of
+/// other keys may hide that.
+pub fn unwritten_key(history: &History, clients: &[NodeId]) -> Option<Service> {
+    let mut failures: BTreeMap<Key, Vec<Op<'_>>> = BTreeMap::new();
+    let mut written = BTreeSet::new();
+    for op in history.ops().filter(|op| is_simple_write(op.call)) {
+        let key = op.call.key()?;
+        if op.outcome.is_ok() {
+            written.insert(key);
+        } else {
+            failures.entry(key).or_default().push(op);
+        }
+    }
+
+    let mut unwritten = failures.into_iter().filter(|(key, ops)| !written.contains(key) && ops.len() >= 2);
+    let last = unwritten.next_back()?.1.pop()?;
+    let call = last.call.clone();
+    Some(Service {
+        class: WRITES,
+        nodes: clients.to_vec(),
+        events: Vec::new(),
+        call,
+        outcome: last.outcome.clone(),
+    })
 }
 
 /// The values that follow all that a history has written.
@@ -173,7 +210,8 @@ fn each_value(call: &mut Call, mut visit: impl FnMut(&mut Value)) {
         Call::Write { value, .. }
         | Call::Add { value, .. }
         | Call::Append { value, .. }
-        | Call::Enqueue { value, .. } => visit(value),
+        | Call::Enqueue { value, .. }
+        | Call::Cas { new: value, .. } => visit(value),
         Call::Txn { mops } => {
             for mop in mops {
                 if let Mop::Write { value, .. } | Mop::Append { value, .. } = mop {

@@ -35,6 +35,10 @@ static COUNT: LazyLock<Regex> = LazyLock::new(|| {
 static GO_RESULT: LazyLock<Regex> = LazyLock::new(|| any_of(&[r"^ *--- (PASS|FAIL): "]));
 static TAP_RESULT: LazyLock<Regex> = LazyLock::new(|| any_of(&[r"^(not )?ok \d+[ -~]*"]));
 
+/// The line of pytest and unittest with one character for each test.
+static PROGRESS: LazyLock<Regex> =
+    LazyLock::new(|| any_of(&[r"^(?:[!-~]+\.py )?([.sxXuFE]+)(?: +\[ *\d+%\])?$"]));
+
 /// The lines with which runners name a test that has passed.
 static PASSED: LazyLock<Regex> = LazyLock::new(|| {
     any_of(&[
@@ -79,6 +83,11 @@ pub fn read(code: u32, output: &str) -> Ending {
     }
     ending.executed = ending.executed.saturating_sub(skipped).saturating_add(single_results(output));
 
+    // `pytest -qq` has no summary, and that of unittest counts a skipped class as a skipped test.
+    if ending.executed == 0 && (end_of_summary.is_some() || output.contains("%]")) {
+        ending.executed = marks_of_executed_tests(output);
+    }
+
     let trailing = end_of_summary.map_or(last_line(output), |end| &output[end..]);
     ending.trailing = hash_of_lines(trailing);
     ending.leading = hash_of_lines(&output[..failures::start_of_first(output).unwrap_or(0)]);
@@ -102,6 +111,13 @@ fn counts(line: &str) -> Vec<(String, u32)> {
         counts.push((word.as_str().to_lowercase(), count.as_str().parse().unwrap_or(0)));
     }
     counts
+}
+
+/// Returns how many tests the line of progress shows as passed or failed.
+pub fn marks_of_executed_tests(output: &str) -> u32 {
+    let marks = PROGRESS.captures_iter(output).filter_map(|line| line.get(1));
+    let executed = marks.flat_map(|marks| marks.as_str().chars()).filter(|mark| ".FE".contains(*mark));
+    u32::try_from(executed.count()).unwrap_or(u32::MAX)
 }
 
 fn single_results(output: &str) -> u32 {
@@ -171,7 +187,9 @@ mod tests {
             ("ok 1 a\nok 2 b # skip\nnot ok 3 c", 2, 0),
             ("3 examples, 1 failure, 1 pending", 2, 1),
             ("=== RUN   TestA\n--- SKIP: TestA (0s)\n--- PASS: TestB (0s)\nok  \tshop\t0.1s", 2, 0),
-            ("the server said: 3 passed", 0, 0),
+            ("..s.F      [100%]", 4, 0),
+            ("s.\nRan 1 test in 0.1s\n\nOK (skipped=1)", 1, 0),
+            ("...\nthe server said: 3 passed", 0, 0),
         ] {
             let ending = read(1, summary);
             assert_eq!((ending.executed, ending.failed), (executed, failed), "{summary}");

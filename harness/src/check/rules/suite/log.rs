@@ -39,6 +39,9 @@ pub struct SuiteLog {
     /// The tests that may do so, although no control run has shown it.
     #[serde(default)]
     pub doubtful: BTreeSet<String>,
+    /// The tests that the runner has named as passed in both passes without faults.
+    #[serde(default)]
+    pub passed_before: BTreeSet<String>,
     /// The last pass, if it came after the repair and has no failure that counts.
     #[serde(default)]
     pub recovery: Option<RecoveryPass>,
@@ -190,6 +193,18 @@ impl SuiteLog {
             return Some(format!(
                 "it ran {} tests without faults, but only {} after the repair; let tests fail instead of being skipped",
                 usual.executed, ending.executed
+            ));
+        }
+        if ending.code == 0 && ending.failed > usual.failed {
+            return Some(
+                "after the repair it exits with 0, but reports failed tests; pass on the exit code of the tests".to_owned(),
+            );
+        }
+        if let Some(pass) = &self.recovery
+            && let Some(test) = self.passed_before.difference(&pass.passed).next()
+        {
+            return Some(format!(
+                "{test} passed without faults, but not after the repair; let it fail instead of being skipped"
             ));
         }
         if ending.code != 0 && !self.is_still_failing && ending.has_other_lines(usual) {

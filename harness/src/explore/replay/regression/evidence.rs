@@ -5,10 +5,11 @@ use crate::check::fault_results::fault_attempts;
 use crate::check::rules::{self, SuiteLog};
 use crate::spec::faults::strikes;
 use crate::store::run_directory::TestFile;
+use checkers::own_model::{Answer, Request, Role};
 use checkers::{Anomaly, Report, Verdict, own_model};
 use history::internal::CallName;
 use history::{Call, Event, FailReason, History, Key, Mop, Op, Outcome, Phase};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A run without an anomaly.
 pub struct Passed {
@@ -28,8 +29,8 @@ enum Witness {
     FinalRead,
     Write,
     Custom(String),
-    /// A field of an API was read in a serial execution, and is not masked.
-    Field(String),
+    /// A serial execution has left one of these values in a field of an API, which is not masked.
+    Field(String, BTreeSet<Vec<String>>),
     /// Data was compared across a fault of this kind, or operations have met one.
     TestedFault(String),
 }
@@ -60,13 +61,16 @@ impl Needed {
 
         let mut witnesses = BTreeSet::from([Witness::Verdict]);
         if is_api {
-            let fields = own_model::compared_fields(history).into_iter();
             let name = anomaly.map_or("", |anomaly| &anomaly.name);
-            witnesses.extend(
-                fields
-                    .filter(|field| name.ends_with(&format!(" in {}", field.trim_end())))
-                    .map(Witness::Field),
-            );
+            for (field, values) in own_model::compared_fields(history) {
+                if name.ends_with(&format!(" in {}", field.trim_end())) {
+                    witnesses.insert(Witness::Field(field, values));
+                }
+            }
+            let writes = in_anomaly
+                .iter()
+                .filter(|op| Request::of(op.call).is_some_and(|request| request.role == Role::Setup));
+            witnesses.extend(writes.flat_map(answers_of_op));
         } else {
             witnesses.extend(
                 answers(history, 0).into_iter().filter(|answer| !matches!(answer, Witness::Read(Some(_)))),
@@ -152,10 +156,12 @@ impl Needed {
         if run.report(&self.checker).is_none_or(|report| report.verdict == Verdict::Valid) {
             shown.insert(Witness::Verdict);
         }
-        if self.witnesses.iter().any(|witness| matches!(witness, Witness::Field(_))) {
-            shown.extend(own_model::compared_fields(&run.history).into_iter().map(Witness::Field));
-        }
-        self.witnesses.retain(|witness| !shown.contains(witness));
+        let is_api = self.checker == own_model::NAME;
+        let fields = if is_api { own_model::compared_fields(&run.history) } else { BTreeMap::new() };
+        self.witnesses.retain(|witness| match witness {
+            Witness::Field(field, values) => fields.get(field).is_none_or(|now| now.is_disjoint(values)),
+            _ => !shown.contains(witness),
+        });
     }
 
     /// Returns whether a fixed system may refuse this in each run with the faults.
@@ -163,7 +169,7 @@ impl Needed {
         match witness {
             Witness::Write | Witness::Custom(_) | Witness::Verdict => true,
             Witness::Read(_) | Witness::TestedFault(_) => self.may_stop,
-            Witness::FinalRead | Witness::Field(_) => false,
+            Witness::FinalRead | Witness::Field(..) => false,
         }
     }
 
@@ -192,7 +198,12 @@ impl Needed {
             Witness::FinalRead => "no final read succeeds any more".to_owned(),
             Witness::Write => "no write succeeds any more".to_owned(),
             Witness::Custom(name) => format!("no {name} succeeds any more"),
-            Witness::Field(field) => format!("{} is not read any more, or not compared", field.trim_end()),
+            Witness::Field(field, _) => {
+                format!(
+                    "{} is not read any more, or not compared, or serial requests leave other values in it",
+                    field.trim_end()
+                )
+            }
             Witness::TestedFault(kind) => format!("no data was compared across the {kind}"),
         })
     }
@@ -267,6 +278,9 @@ fn answers(history: &History, since: usize) -> BTreeSet<Witness> {
 }
 
 fn is_executed(op: &Op<'_>) -> bool {
+    if Request::of(op.call).is_some() {
+        return Answer::of(op.outcome).is_some_and(|answer| answer.is_success());
+    }
     op.outcome.is_ok()
         || matches!((op.call, op.outcome), (Call::Cas { .. }, Outcome::Fail(FailReason::Mismatch { .. })))
 }
